@@ -52,6 +52,9 @@ func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove Ove
 			return nil, err
 		}
 	}
+	if err := s.closePeriods(ctx, set.Policy(o.Policy), o.Key); err != nil {
+		return nil, err
+	}
 	// Whoever changes overrides clears away the old ones, so that nobody else has to.
 	if err := s.rows.DropOverrides(ctx, now().Add(-remember)); err != nil {
 		return nil, err

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -22,6 +24,53 @@ func (s *Store) PastQuotas(ctx context.Context, visit func(Revision, []quota.Pol
 		visit(r, slices.DeleteFunc(slices.Clone(last.policies), func(p quota.Policy) bool { return p.Algorithm != quota.Quota }))
 		return nil
 	})
+}
+
+// IndexAt returns the policies of a recent time, with the overrides of quotas that were in force and
+// have not been changed since. It has no calendars. It is for Weir's own use.
+func (s *Store) IndexAt(ctx context.Context, at time.Time) (*quota.Index, error) {
+	set, err := s.setAt(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	stored, _, err := s.rows.ChangedOverrides(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	var overrides []quota.Override
+	for i := range stored {
+		if o := stored[i].InForce(at); o != nil && isQuotaKey(set.Policy(o.Policy), o.Key) {
+			overrides = append(overrides, quota.Override{Policy: o.Policy, Key: o.Key, Numbers: o.Numbers, Unreadable: o.Unreadable})
+		}
+	}
+	return quota.NewIndex(set, overrides), nil
+}
+
+// setAt returns an empty set for a time before the first revision.
+func (s *Store) setAt(ctx context.Context, at time.Time) (quota.Set, error) {
+	for before := int64(math.MaxInt64); ; {
+		list, err := s.rows.Revisions(ctx, before, paging.Default)
+		if err != nil || len(list) == 0 {
+			return quota.Set{}, err
+		}
+		for _, r := range list {
+			if !r.Time.After(at) {
+				_, policies, err := s.Get(ctx, r.Number)
+				return quota.Set{Revision: r.Number, Policies: policies}, err
+			}
+			before = r.Number
+		}
+	}
+}
+
+// closePeriods precedes a change of an override, which IndexAt could not look behind.
+func (s *Store) closePeriods(ctx context.Context, p *quota.Policy, key []string) error {
+	closer, closes := s.usage.(optional.PeriodCloser)
+	if !closes || !isQuotaKey(p, key) {
+		return nil
+	}
+	return closer.CloseSubject(ctx, p.MeterName(), p.Customer(keyAttributes(p, key)))
 }
 
 // revisionScanner reads the revisions one by one.

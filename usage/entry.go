@@ -7,13 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/bill"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
-
-// reportMargin is the time allowed for the last reports of an expired period to arrive.
-const reportMargin = time.Minute
 
 // Entry is the durable copy of one customer's usage of one meter in one period.
 type Entry struct {
@@ -33,6 +30,8 @@ type Entry struct {
 	Events report.EventState
 	// Inclusion is nil unless an admin has set the included amount. It is for Weir's own use.
 	Inclusion *bill.Inclusion `json:",omitempty"`
+	// Planned is stored once the period has ended. It is for Weir's own use.
+	Planned *bill.Planned `json:",omitempty"`
 }
 
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.
@@ -100,7 +99,7 @@ func (e Entry) differs(stored Entry) bool {
 	sameGrant := func(a, b quota.Grant) bool { return a.Withdrawn == b.Withdrawn && a.At.Equal(b.At) }
 	return !maps.Equal(r.Writers, s.Writers) || !maps.EqualFunc(r.Grants, s.Grants, sameGrant) ||
 		termsOf(e.Account, r) != termsOf(stored.Account, s) || r.Terms.After(s.Terms) ||
-		(r.Included == nil) != (s.Included == nil) || e.included() != stored.included() ||
+		!reflect.DeepEqual(r.Included, s.Included) || !reflect.DeepEqual(e.Inclusion, stored.Inclusion) ||
 		r.Voided != s.Voided || r.Lapsed != s.Lapsed || !r.ResetAt.Equal(s.ResetAt) ||
 		e.Account.Policy != stored.Account.Policy || e.Denied != stored.Denied || e.Unit != stored.Unit ||
 		!slices.Equal(e.Days, stored.Days) || !reflect.DeepEqual(e.Events, stored.Events)
@@ -139,26 +138,25 @@ type Summary struct {
 	Regions map[string]int64 `json:"regions"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `json:"final"`
-	// Included is the highest included amount of the period's admitted checks, or what an admin
-	// has set; nil if that is unlimited.
+	// Included is the higher of the plan's amount and those of the period's admitted checks, or what
+	// an admin has set; nil if that is unlimited.
 	// Overage is the usage beyond it, Granted and Waived.
 	Included *int64 `json:"included"`
 }
 
 // Summary returns the figures of an entry that was read at the given time.
-func (e Entry) Summary(now time.Time) Summary {
+func (e Entry) Summary(now time.Time) Summary { return e.summary(e.Row(), now) }
+
+// summary takes the bill from the entry's row.
+func (e Entry) summary(r *bill.Row, now time.Time) Summary {
 	a := e.Account
-	expiry, expires := a.Expires()
 	s := Summary{
 		Meter: a.Meter, Customer: append([]string{}, a.Customer...), Period: a.Period, Start: a.Start.UTC(), End: a.End.UTC(),
 		Policy: a.Policy, Unit: e.Unit, Used: e.Record.Used(), Granted: e.Record.NetGranted(), Waived: e.Record.NetWaived(),
-		Regions: byRegion(e.Record), Final: expires && now.After(expiry.Add(reportMargin)),
+		Regions: byRegion(e.Record), Final: r.Final(now), Included: bill.Units(r.Included()), Overage: r.Overage(),
 	}
 	if !a.Unlimited {
 		s.Limit, s.Remaining = new(a.Limit), new(max(0, e.Record.Remaining(a.Limit)))
-	}
-	if included := e.completed().included(); !included.Unlimited {
-		s.Included, s.Overage = new(included.Limit), max(0, -e.Record.Remaining(included.Limit))
 	}
 	return s
 }

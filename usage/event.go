@@ -58,6 +58,7 @@ func (c Crossing) reached() bool {
 
 // crossing describes the entry under one of its plans. Only the first plan denies checks.
 func (e Entry) crossing(plan quota.Plan, threshold int, now time.Time) Crossing {
+	e.Planned = nil // an event describes checks
 	c := Crossing{Threshold: threshold, Denied: e.Denied && plan == e.plans()[0], Summary: e.Summary(now)}
 	c.Policy, c.Limit, c.Remaining = plan.Policy, nil, nil
 	if !plan.Unlimited {

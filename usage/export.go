@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/spreadsheet"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -63,8 +64,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	if err != nil {
 		return nil, err
 	}
-	sources := l.newIncludedSources(ctx, nil)
-	amounts, err := l.findRaisedAmounts(ctx, sources)
+	reading, err := l.bills.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,16 +74,19 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 		file = newCSVWriter(w, r)
 	}
 	now := time.Now()
-	raised := raisedWarnings{amounts: amounts, most: namedByExport}
 	err = l.walkSorted(ctx, r.Filter, func(entries []Entry) error {
 		names, err := r.namesOf(ctx, entries)
 		if err != nil {
 			return err
 		}
+		bills := rowsOf(entries)
+		if err := reading.Add(ctx, bills); err != nil {
+			return err
+		}
 
 		for i, e := range entries {
 			doubts.Check(e.Account)
-			rows, err := e.rows(r.Daily, now, sources, names[i])
+			rows, err := e.rows(r.Daily, now, bills[i], reading, names[i])
 			if err != nil {
 				return err
 			}
@@ -93,12 +96,12 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 				}
 			}
 		}
-		return raised.check(entries)
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return append(doubts.Warnings(), raised.list()...), file.close()
+	return append(doubts.Warnings(), reading.Warnings()...), file.close()
 }
 
 // nameColumn ends a row. Name is nil in an export without names.
@@ -131,8 +134,16 @@ type periodRow struct {
 	Summary
 	// IncludedBy names the policy or override that set Included.
 	IncludedBy string `json:"includedBy"`
+	// Planned is nil for a period that has no planned amount.
+	Planned  *plannedCell `json:"planned,omitempty"`
+	ToReview bool         `json:"toReview"`
 	nameColumn
 }
+
+// plannedCell is written like Included.
+type plannedCell bill.Planned
+
+func (p *plannedCell) MarshalJSON() ([]byte, error) { return json.Marshal(bill.Units(p.Amount)) }
 
 type dayRow struct {
 	DailySummary
@@ -142,14 +153,14 @@ type dayRow struct {
 // row is a periodRow or a dayRow.
 type row interface{ cells() []string }
 
-func (e Entry) rows(daily bool, now time.Time, sources includedSources, name nameColumn) (rows []row, err error) {
+func (e Entry) rows(daily bool, now time.Time, billed *bill.Row, reading *bill.Reading, name nameColumn) (rows []row, err error) {
 	if e.onlyDenied() {
 		return nil, nil
 	}
-	s := e.Summary(now)
+	s := e.summary(billed, now)
 	if !daily {
-		source, err := sources.of(e)
-		return []row{periodRow{s, source, name}}, err
+		source, err := reading.Source(billed)
+		return []row{periodRow{s, source, (*plannedCell)(billed.Planned), billed.ToReview(), name}}, err
 	}
 	for _, d := range e.Daily() {
 		day := DailySummary{Meter: s.Meter, Customer: s.Customer, Period: s.Period, Unit: s.Unit, DailyUsage: d, Final: s.Final}

@@ -6,16 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/flood"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
-// maxGranted keeps a record's sums exact in the floating-point numbers of Redis scripts.
-const maxGranted int64 = 1e15
+const maxGranted = bill.MaxAmount
 
 // Grant is a stored top-up.
 type Grant struct {
@@ -206,14 +206,7 @@ func (l *Ledger) audit(ctx context.Context, c grantChange, g Grant, a quota.Acco
 	}
 	entry := policystore.AuditEntry{
 		ID: c.action + " " + g.Key + " " + g.ID, Actor: g.Author, Kind: policystore.AuditGrant, Action: c.action,
-		Subject: c.policy, Key: auditKey(a.Customer), Before: fmt.Appendf(nil, `{"granted":%d}`, c.before), After: details, Message: g.Message,
+		Subject: c.policy, Key: report.AuditKey(a.Customer), Before: fmt.Appendf(nil, `{"granted":%d}`, c.before), After: details, Message: g.Message,
 	}
 	return l.policies.Record(ctx, []policystore.AuditEntry{entry})
-}
-
-func auditKey(customer []string) (key []string) {
-	for _, value := range customer {
-		key = append(key, strings.ReplaceAll(value, "\x00", "\uFFFD")) // the log cannot store NUL
-	}
-	return key
 }

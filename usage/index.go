@@ -3,6 +3,7 @@ package usage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,4 +95,39 @@ func (c *indexCache) currentLocked(ctx context.Context, policies *policystore.St
 	c.index.Override(overrides)
 	c.overrides, c.schedules = lastOverride, lastSchedule
 	return c.index, nil
+}
+
+// onMeter returns the quotas of a meter that match a check. There is at least one.
+func (c *indexCache) onMeter(ctx context.Context, policies *policystore.Store, meter string, attributes map[string]string) ([]quota.Limit, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	index, err := c.currentLocked(ctx, policies)
+	if err != nil {
+		return nil, err
+	}
+
+	p := meters(index.Set())[meter]
+	if p == nil {
+		return nil, fmt.Errorf("%w: meter: no quota counts on %.100q; give a quota's meter, or its id if it has none", quota.ErrNotFound, meter)
+	}
+	for _, name := range p.Key {
+		if value := attributes[name]; value == "" || quota.IsDigest(value) {
+			return nil, fmt.Errorf("%w: attributes: meter %s counts by %s; give the value that checks carry", quota.ErrInvalid, meter, name)
+		}
+	}
+
+	schedule, err := policies.CustomerSchedule(ctx, p, attributes)
+	if err != nil {
+		return nil, err
+	}
+	c.calendar.Store(schedule)
+	defer c.calendar.Store(nil)
+
+	limits := slices.DeleteFunc(index.Resolve(attributes), func(l quota.Limit) bool {
+		return l.Policy.Algorithm != quota.Quota || l.Policy.MeterName() != meter || l.OtherAPIKey != ""
+	})
+	if len(limits) == 0 {
+		return nil, fmt.Errorf("%w: attributes: no quota of meter %s matches; add those that select the customer's quota, such as plan", quota.ErrInvalid, meter)
+	}
+	return limits, nil
 }

@@ -7,7 +7,8 @@
 //
 // Nodes count usage in regional/internal/records, and report it through internal/node/ledger.
 // Package usage/postgres is the Store for production, and usage/internal/gaps tracks what may be
-// missing. docs/architecture.md has the path of an export.
+// missing. Package internal/control/bill decides what an entry includes. docs/architecture.md has
+// the path of an export.
 package usage
 
 import (
@@ -20,6 +21,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -61,6 +63,7 @@ type Ledger struct {
 	store     completeStore
 	policies  *policystore.Store
 	index     indexCache
+	bills     *bill.Book
 	regions   Regions
 	webhook   *Webhook
 	retention retention
@@ -90,6 +93,7 @@ func New(c Config) *Ledger {
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}
 	l.gaps = l.newTracker()
+	l.bills = bill.New(billRows{l}, c.Policies)
 	return l
 }
 

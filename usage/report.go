@@ -89,6 +89,9 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 	}
 	var changed []Entry
 	for key, e := range merged {
+		if e.Version == 0 {
+			e.Planned = l.bills.PlannedIfLate(e.Row())
+		}
 		if l.store.keepsTopUps && len(returned[key]) > 0 {
 			if merged[key], err = saveTopUps(ctx, l.store, returned[key], e); err != nil {
 				return nil, err

@@ -3,15 +3,12 @@ package usage
 import (
 	"time"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/quota"
 )
 
 // Older nodes and coordinators describe a check only by its Account. This file turns
 // that into the terms and the included amount that newer ones keep in the record.
-
-func planOf(a quota.Account) quota.Plan {
-	return quota.Plan{Policy: a.Policy, Amount: quota.Amount{Limit: a.Limit, Unlimited: a.Unlimited}}
-}
 
 // impliedTerms returns a record with only what an account says beyond its record.
 // If the same plan decided the known terms, the check is taken to have matched the same quotas.
@@ -20,7 +17,7 @@ func impliedTerms(u quota.Usage, known quota.Record) (implied quota.Record) {
 	if u.Record.Terms.Known() && !at.After(u.Record.Terms.At) {
 		return implied
 	}
-	terms := quota.Terms{At: at, Plans: []quota.Plan{planOf(u.Account)}, Zone: known.Terms.Zone, Start: u.Account.Start, End: u.Account.End}
+	terms := quota.Terms{At: at, Plans: []quota.Plan{bill.PlanOf(&u.Account)}, Zone: known.Terms.Zone, Start: u.Account.Start, End: u.Account.End}
 	if known.Terms.Known() && known.Terms.Plans[0] == terms.Plans[0] {
 		terms.Plans = known.Terms.Plans
 	}
@@ -47,19 +44,5 @@ func (e Entry) plans() []quota.Plan {
 	if e.Record.Terms.Known() {
 		return e.Record.Terms.Plans
 	}
-	return []quota.Plan{planOf(e.Account)}
+	return []quota.Plan{bill.PlanOf(&e.Account)}
 }
-
-// included returns what a completed entry may use without overage, apart from grants.
-func (e Entry) included() quota.Amount {
-	if e.Inclusion != nil {
-		return e.Inclusion.Included()
-	}
-	if e.Record.Included != nil {
-		return *e.Record.Included
-	}
-	return quota.Terms{Plans: e.plans()}.Included()
-}
-
-// includedByAdmin reports whether the included amount is one that an admin has set or kept.
-func (e Entry) includedByAdmin() bool { return e.Inclusion != nil && e.Inclusion.Raised == nil }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
@@ -12,9 +13,15 @@ import (
 
 // walk visits the selected entries a page at a time, by period and key.
 func (l *Ledger) walk(ctx context.Context, f Filter, visit func([]Entry) error) error {
-	q := Query{Filter: f, Order: OldestFirst, Limit: paging.Max}
+	return l.walkQuery(ctx, &Query{Filter: f}, visit)
+}
+
+// walkQuery lets visit change the query for the next page.
+func (l *Ledger) walkQuery(ctx context.Context, q *Query, visit func([]Entry) error) error {
+	q.Order = OldestFirst
+	q.Limit = paging.Max
 	for {
-		page, err := l.store.Find(ctx, q)
+		page, err := l.store.Find(ctx, *q)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -46,10 +53,7 @@ func (l *Ledger) WalkRunning(ctx context.Context, f Filter, visit func([]Entry) 
 }
 
 // place is where an entry stands in an export.
-type place struct {
-	rowName
-	key string
-}
+type place struct{ period, meter, subject, key string }
 
 func (p place) compare(other place) int {
 	return cmp.Or(cmp.Compare(p.period, other.period), cmp.Compare(p.meter, other.meter),
@@ -69,6 +73,9 @@ func (l *Ledger) walkSorted(ctx context.Context, f Filter, visit func([]Entry) e
 			if err != nil {
 				return err
 			}
+			if len(entries) == 0 {
+				continue
+			}
 			if err := visit(entries); err != nil {
 				return err
 			}
@@ -78,14 +85,20 @@ func (l *Ledger) walkSorted(ctx context.Context, f Filter, visit func([]Entry) e
 		return nil
 	}
 
-	err := l.walk(ctx, f, func(page []Entry) error {
+	q := &Query{Filter: f}
+	err := l.walkQuery(ctx, q, func(page []Entry) error {
 		clear(lastPage)
 		for _, e := range page {
-			lastPage[e.Account.Key] = e
-			waiting = append(waiting, place{e.rowName(), e.Account.Key})
+			a := &e.Account
+			waiting = append(waiting, place{a.Period, a.Meter, strings.Join(a.Customer, "\x00"), a.Key})
+			if !q.NamesOnly {
+				lastPage[a.Key] = e
+			}
 		}
 
+		// The rows of a period that fills pages are read again anyway.
 		unfinished := page[len(page)-1].Account.Period
+		q.NamesOnly = page[0].Account.Period == unfinished
 		return flush(slices.IndexFunc(waiting, func(p place) bool { return p.period == unfinished }))
 	})
 	if err != nil {

@@ -40,34 +40,57 @@ func (c *cli) usageInclude() *cobra.Command {
 	})
 	cmd.Long = `Set or keep a period's included amount, which decides its overage. No limit changes.
 
-It selects the rows that include too much after a rollback or a restore, gives them the amount
-of their plan, and ends the export's warnings. With CUSTOMER and --amount, it sets any row.
+Without --planned, --amount or --keep, it changes only the rows of which exports warn: those that
+include too much after a rollback or a restore. They get the amount that was meant.
+
+It also lists the other rows to review, whose overage is lower than under their plan. A downgrade
+does that, and so does a wrong plan or override. --planned bills them by their plan, and --keep
+leaves their bills. With CUSTOMER, these two and --amount set any row.
 CUSTOMER is an id, NAME=VALUE for each part of the meter's key, or --api-key.`
-	cmd.Example = `  weir usage include calls --period month:2026-12 -m "mistyped limit"
+	cmd.Example = `  weir usage include calls --period month:2026-12 --dry-run
+  weir usage include calls acme --planned -m "wrong plan"
   weir usage include calls acme --amount 1000000`
 
 	key.register(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
 	f.StringVar(&r.Period, "period", "", "period to change, for example month:2026-12 (default: each customer's current one)")
-	f.Int64Var(&amount, "amount", 0, "units that the period includes, without grants (default: those of the plan)")
-	f.BoolVar(&r.Keep, "keep", false, "leave the amount as it is, and only end the warning")
-	f.BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
+	f.Int64Var(&amount, "amount", 0, "units that the period includes, without grants")
+	f.BoolVar(&r.Planned, "planned", false, "set the amount of the plan, also in the rows to review")
+	f.BoolVar(&r.Keep, "keep", false, "leave the amount as it is, and only end the warning or the review")
+	f.BoolVar(&r.DryRun, "dry-run", false, "list the changes and the rows to review, and change nothing")
 	f.StringVarP(&r.Message, "message", "m", "", "reason, for the audit log")
-	for _, name := range []string{"customer", "amount", "keep"} { // WEIR_AMOUNT is meant for a grant
+	for _, name := range []string{"customer", "amount", "planned", "keep"} { // WEIR_AMOUNT is meant for a grant
 		mark(cmd.Flag(name), commandLineOnly)
 	}
 	return cmd
 }
 
 func (c *call) printIncluded(a *weirv1.SetIncludedResponse, dryRun bool) error {
-	if a.GetRows() == 0 {
-		fmt.Fprintln(c.err, "nothing changes: no selected row includes too much; to set another, name its customer and give --amount")
-		return c.print(a)
+	var rows [][]string
+	if a.GetRows() > 0 {
+		rows = includedRows(a.GetChanges())
+	}
+	if a.GetRowsToReview() > 0 {
+		rows = append(rows, reviewRows(a.GetToReview())...)
 	}
 
+	note := func(applies bool, format string, args ...any) {
+		if applies {
+			fmt.Fprintf(c.err, format+"\n", args...)
+		}
+	}
+	note(len(rows) == 0, "nothing changes: no selected row includes too much; to set another, name its customer and give --amount")
+	note(int64(len(a.GetChanges())) < a.GetRows(), "note: these are the first %d of %d changes", len(a.GetChanges()), a.GetRows())
+	note(int64(len(a.GetToReview())) < a.GetRowsToReview(), "note: these are the first %d rows to review", len(a.GetToReview()))
+	note(a.GetRowsToReview() > 0, "rows to review, which stay as they are: %d; add --planned to bill them by their plan, or --keep", a.GetRowsToReview())
+	note(dryRun && a.GetRows() > 0, "dry run: nothing was changed")
+	return c.print(a, rows...)
+}
+
+func includedRows(changes []*weirv1.IncludedChange) [][]string {
 	rows := [][]string{{"CUSTOMER", "PERIOD", "USED", "INCLUDED", "OVERAGE"}}
-	for _, change := range a.GetChanges() {
+	for _, change := range changes {
 		was := change.GetBefore()
 		is := change.GetAfter()
 		rows = append(rows, []string{
@@ -76,12 +99,17 @@ func (c *call) printIncluded(a *weirv1.SetIncludedResponse, dryRun bool) error {
 			fmt.Sprintf("%d -> %d", was.GetOverage(), is.GetOverage()),
 		})
 	}
+	return rows
+}
 
-	if shown := int64(len(a.GetChanges())); shown < a.GetRows() {
-		fmt.Fprintf(c.err, "note: these are the first %d of %d rows\n", shown, a.GetRows())
+func reviewRows(entries []*weirv1.UsageEntry) [][]string {
+	rows := [][]string{{"TO REVIEW", "PERIOD", "USED", "INCLUDED", "OVERAGE", "PLANNED", "PLANNED OVERAGE"}}
+	for _, e := range entries {
+		rows = append(rows, []string{
+			keyCell(e.GetCustomer()), e.GetPeriod(), strconv.FormatInt(e.GetUsed(), 10),
+			unitsOrUnlimited(e.Included), strconv.FormatInt(e.GetOverage(), 10),
+			strconv.FormatInt(e.GetPlanned().GetLimit(), 10), strconv.FormatInt(e.GetPlannedOverage(), 10),
+		})
 	}
-	if dryRun {
-		fmt.Fprintln(c.err, "dry run: nothing was changed")
-	}
-	return c.print(a, rows...)
+	return rows
 }

@@ -266,7 +266,7 @@ func (v *visitor) request(status int, method, page string, form url.Values) stri
 
 var consolePages = []string{
 	"", "banner", "customer?a.plan=pro&a.tenant=acme", "usage?meter=monthly&customer=x", "hot-spots", "policies", "policy?id=pro", "history", "audit", "regions",
-	"customers", "customer?a.customer=acme", "overrides", "usage-export",
+	"customers", "customer?a.customer=acme", "overrides", "usage-export", "usage-review",
 }
 
 func TestConsoleAccess(t *testing.T) {

@@ -194,6 +194,8 @@ func (b *browser) tourTheDirectory() {
 	b.fill("[name=plan]", "growth")
 	b.follow("[data-form=plan] button")
 	assert.Contains(b.t, b.text("#profile dl"), "growth")
+	b.open("usage-review")
+	b.inspect("usage-review")
 	b.open("usage-export")
 	b.inspect("usage-export")
 }

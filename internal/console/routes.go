@@ -143,6 +143,9 @@ func (w *wiring) routeUsage(rt *router) {
 	export := &usageExportPage{layout: w.layout, database: w.database, downloader: w.downloader, ledger: w.Usage.Ledger, customers: w.Usage.Customers}
 	rt.get("usage-export", readProcedure, export.show)
 	rt.get("usage.csv", readProcedure, export.download)
+
+	review := &usageReviewPage{layout: w.layout, database: w.database, linker: w.linker, ledger: w.Usage.Ledger}
+	rt.get("usage-review", readProcedure, review.show)
 }
 
 func (w *wiring) routeHotSpots(rt *router) {

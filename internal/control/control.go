@@ -25,6 +25,7 @@ import (
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -68,10 +69,11 @@ type Stores struct {
 	roster fleet.Roster
 }
 
-// protectedUsage lets overrides find the usage of a calendar that a restore has lost.
+// protectedUsage lets overrides find the usage of a calendar that a restore has lost, and close periods.
 type protectedUsage struct {
 	policystore.Usage
 	calendar.UseReader
+	optional.PeriodCloser
 }
 
 // New builds the stores. It reads nothing and starts nothing.
@@ -97,7 +99,8 @@ func New(c Config) *Stores {
 		Upgraded: supported(wire.FeatureCustomers), KnowSubscriptions: supported(wire.FeatureSubscriptions),
 		KnowMeterCalendars: supported(wire.FeatureMeterCalendars), KnowResetDates: supported(wire.FeatureResetDate),
 	})
-	store.ProtectUsage(protectedUsage{ledger, directory}, supported(wire.FeatureSchedules))
+	ledger.Bills().UsePlans(directory, rows.Closing)
+	store.ProtectUsage(protectedUsage{ledger, directory, ledger.Bills()}, supported(wire.FeatureSchedules))
 	store.UseCalendars(directory.Schedule)
 	ledger.GateWithdrawals(supported(wire.FeatureWithdrawals))
 
@@ -111,7 +114,7 @@ func New(c Config) *Stores {
 	denied := denials.History{
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
 	}
-	book := &plans.Book{Ledger: ledger, Rows: rows.Usage, Customers: directory}
+	book := &plans.Book{Ledger: ledger, Rows: rows.Usage}
 	held, _ := c.Regions.(outage.SumReader)
 	topology := &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members}
 	return &Stores{
@@ -156,6 +159,7 @@ func (s *Stores) Run(ctx context.Context, reportInterval time.Duration) {
 	jobs := background.NewGroup()
 	defer jobs.Close()
 	jobs.Go(func() { s.Ledger.Run(ctx) })
+	jobs.Go(func() { s.Ledger.Bills().Run(ctx) })
 	jobs.Go(func() { s.Customers.Run(ctx) })
 	jobs.Go(func() { s.Denials.Run(ctx) })
 	jobs.Go(func() { s.Traffic.Run(ctx) })

@@ -5,6 +5,8 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
+	"github.com/weirhq/weir/internal/control/bill"
+	billpg "github.com/weirhq/weir/internal/control/bill/postgres"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	blockspg "github.com/weirhq/weir/internal/control/blocklist/postgres"
 	"github.com/weirhq/weir/internal/control/customers"
@@ -31,6 +33,7 @@ type Rows struct {
 	Policies     policystore.Backend
 	Shares       regions.Shares
 	Usage        UsageRows
+	Closing      bill.Progress
 	Customers    customers.Backend
 	Blocks       blocklist.Backend
 	Denials      denials.Store
@@ -50,7 +53,7 @@ func InPostgres(pool *pgxpool.Pool) Rows {
 	return Rows{
 		Policies: postgres.New(pool), Shares: sharespg.New(pool), Usage: usagepg.New(pool),
 		Customers: customerspg.New(pool), Blocks: blockspg.New(pool), Denials: denialspg.New(pool), Roster: rosterpg.New(pool),
-		Installation: installationpg.New(pool), Traffic: historypg.New(pool),
+		Installation: installationpg.New(pool), Traffic: historypg.New(pool), Closing: billpg.New(pool),
 	}
 }
 
@@ -61,6 +64,6 @@ func InMemory() Rows {
 	return Rows{
 		Policies: policyRows, Shares: coordinator.NewMemory(), Usage: usage.NewMemory(),
 		Customers: customersmem.New(auditLog), Blocks: blocklist.NewMemory(auditLog), Denials: denials.NewMemory(), Roster: fleet.NoRoster{},
-		Installation: installation.None{}, Traffic: history.NewMemory(),
+		Installation: installation.None{}, Traffic: history.NewMemory(), Closing: &bill.MemoryProgress{},
 	}
 }

@@ -53,8 +53,12 @@ func (s *Store) find(ctx context.Context, q usage.Query, beforePeriod *string) (
 		// Without statistics on a new period, the planner would sort the whole period again for each page.
 		batch.Queue(useIndexes)
 	}
+	scan := scanEntry
+	if q.NamesOnly {
+		scan = scanNames
+	}
 	batch.Queue(selectEntries(q, beforePeriod)).Query(func(rows pgx.Rows) (err error) {
-		entries, err = pgx.CollectRows(rows, scanEntry)
+		entries, err = pgx.CollectRows(rows, scan)
 		return err
 	})
 	err = s.pool.SendBatch(ctx, &batch).Close()
@@ -99,5 +103,9 @@ func selectEntries(q usage.Query, beforePeriod *string) (string, pgx.NamedArgs) 
 		conditions = append(conditions, order.after)
 		args["after_period"], args["after_percent"], args["after_key"] = q.After.Period, q.After.Percent, q.After.Key
 	}
-	return `SELECT ` + columns + ` FROM usage_entries WHERE ` + strings.Join(conditions, ` AND `) + ` ORDER BY ` + order.by + ` LIMIT @limit`, args
+	selected := columns
+	if q.NamesOnly {
+		selected = nameColumns
+	}
+	return `SELECT ` + selected + ` FROM usage_entries WHERE ` + strings.Join(conditions, ` AND `) + ` ORDER BY ` + order.by + ` LIMIT @limit`, args
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
-	"github.com/weirhq/weir/internal/model/bill"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -20,7 +20,8 @@ const (
 	columns         = `key, ` + columnsAfterKey
 	columnsAfterKey = `version, meter, customer, period, period_start, period_end, checked_at,
 		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent,
-		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days, event_state, inclusion`
+		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days, event_state, inclusion, planned`
+	nameColumns = `key, meter, customer, period`
 )
 
 // row is an entry as json_populate_recordset reads it.
@@ -54,6 +55,7 @@ type row struct {
 	Days      string                  `json:"days,omitempty"`
 	Events    report.EventState       `json:"event_state,omitzero"`
 	Inclusion *bill.Inclusion         `json:"inclusion,omitempty"`
+	Planned   *bill.Planned           `json:"planned,omitempty"`
 }
 
 func rowOf(e usage.Entry) row {
@@ -69,12 +71,22 @@ func rowOf(e usage.Entry) row {
 		Denied: e.Denied, Granted: r.Granted, Waived: r.Waived, Writers: r.Writers, Percent: e.Percent(),
 		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAt: r.ResetAt, Terms: r.Terms, Included: r.Included,
 		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)), Events: e.Events, Inclusion: e.Inclusion,
+		Planned: e.Planned,
 	}
 }
 
 func encodeCustomer(values []string) string {
 	text, _ := json.Marshal(append([]string{}, values...)) //nolint:errchkjson // strings always encode
 	return string(text)
+}
+
+func scanNames(from pgx.CollectableRow) (e usage.Entry, err error) {
+	var customer []byte
+	if err := from.Scan(&e.Account.Key, &e.Account.Meter, &customer, &e.Account.Period); err != nil {
+		return e, err
+	}
+	err = json.Unmarshal(customer, &e.Account.Customer)
+	return e, err
 }
 
 func scanEntry(from pgx.CollectableRow) (usage.Entry, error) {
@@ -86,7 +98,7 @@ func scanEntry(from pgx.CollectableRow) (usage.Entry, error) {
 	a, r := &e.Account, &e.Record
 	err := from.Scan(&a.Key, &e.Version, &a.Meter, &customer, &a.Period, (*zeronull.Timestamptz)(&a.Start), (*zeronull.Timestamptz)(&a.End), &a.At,
 		&a.Policy, &e.Unit, &a.Limit, &a.Unlimited, &e.Denied, &r.Granted, &r.Waived, &r.Writers, nil,
-		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days, &events, &e.Inclusion)
+		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days, &events, &e.Inclusion, &e.Planned)
 	if err != nil {
 		return e, err
 	}

@@ -28,6 +28,8 @@ type RecordReader interface {
 type Backend interface {
 	RecordReader
 	directory.Feed
+	// CustomersAt returns those who exist, by id, with the pending changes that are due at a time.
+	CustomersAt(ctx context.Context, ids []string, at time.Time) (map[string]*directory.Customer, error)
 	// Holders returns the customers who hold a key with this hash, and then those with this Rehashed hash.
 	Holders(ctx context.Context, h keyhash.Hash) ([]string, error)
 	// ShownHolders returns a holder for each of the hashes that has any, in either form.

@@ -62,6 +62,9 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 			return d, err
 		}
 	}
+	if err := s.closePeriods(ctx, id, who.keys); err != nil {
+		return d, err
+	}
 	var overrides []string
 	if how.keepOverrides {
 		err = s.eachOverride(ctx, rules, who, func(o quota.Override) error {

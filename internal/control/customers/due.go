@@ -24,6 +24,11 @@ func (s *Store) StoreDue(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if first {
+			if err := s.ledger.Bills().CloseAll(ctx); err != nil {
+				return err
+			}
+		}
 		err = s.change(ctx, Author{Name: "weir", Message: "pending change"}, func(tx Tx) ([]policystore.AuditEntry, error) {
 			writes, err := putDue(ctx, tx, before)
 			if err != nil || len(writes) == 0 {

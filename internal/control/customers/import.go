@@ -94,6 +94,9 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 		ids: map[keyhash.Hash]bool{}, keys: map[keyhash.Hash]bool{}, warned: map[string]int{}, formerSchedules: map[string]*quota.Schedule{},
 		calendars: map[string]quota.Calendar{},
 	}
+	if err := s.ledger.Bills().CloseAll(ctx); err != nil {
+		return Imported{}, err
+	}
 	if err := s.change(ctx, in.Author, func(tx Tx) ([]policystore.AuditEntry, error) { return run.all(ctx, tx) }); err != nil {
 		return Imported{}, err
 	}

@@ -58,6 +58,10 @@ func (s *Store) Compare(ctx context.Context, earlier Earlier) (Lost, error) {
 
 // Reapply makes the lost changes again in one transaction, and then removes the overrides of the deleted customers.
 func (s *Store) Reapply(ctx context.Context, earlier Earlier, by Author) (Lost, error) {
+	if err := s.ledger.Bills().CloseAll(ctx); err != nil {
+		return Lost{}, err
+	}
+
 	var r *reapplier
 	var plans *lostPlans
 	var deleted []identity

@@ -3,16 +3,18 @@ package customers
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
 
-// OwnersOf returns the customer of each entry whose meter counts by customer or API key.
-// The others have nil, as have those who are not in the directory.
-func (s *Store) OwnersOf(ctx context.Context, set quota.Set, entries []usage.Entry) ([]*directory.Customer, error) {
+// OwnersAt implements bill.Directory. It finds the customer of each account whose meter counts by
+// customer or API key. The others have nil, as have those who are not in the directory.
+func (s *Store) OwnersAt(ctx context.Context, set quota.Set, accounts []*quota.Account, at time.Time) ([]*directory.Customer, error) {
 	keys := map[string][]string{}
 	for i := range set.Policies {
 		if p := &set.Policies[i]; p.Algorithm == quota.Quota {
@@ -20,11 +22,10 @@ func (s *Store) OwnersOf(ctx context.Context, set quota.Set, entries []usage.Ent
 		}
 	}
 
-	ids := make([]string, len(entries))
+	ids := make([]string, len(accounts))
 	var hashes []keyhash.Hash
 	positions := map[keyhash.Hash][]int{}
-	for i := range entries {
-		a := &entries[i].Account
+	for i, a := range accounts {
 		ids[i] = keyValue(keys[a.Meter], a.Customer, directory.CustomerAttribute)
 		if hash, ok := keyhash.ParseDigest(keyValue(keys[a.Meter], a.Customer, directory.KeyAttribute)); ok && ids[i] == "" {
 			hashes = append(hashes, hash)
@@ -44,12 +45,11 @@ func (s *Store) OwnersOf(ctx context.Context, set quota.Set, entries []usage.Ent
 		}
 	}
 
-	found, err := s.GetMany(ctx, ids)
-	owners := make([]*directory.Customer, len(entries))
+	valid := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return directory.ValidateID(id) != nil })
+	found, err := s.rows.CustomersAt(ctx, valid, at)
+	owners := make([]*directory.Customer, len(accounts))
 	for i, id := range ids {
-		if c, ok := found[id]; ok {
-			owners[i] = &c
-		}
+		owners[i] = found[id]
 	}
 	return owners, err
 }
@@ -69,7 +69,11 @@ func (s *Store) NamesOf(ctx context.Context, entries []usage.Entry) ([]string, e
 		return nil, err
 	}
 
-	owners, err := s.OwnersOf(ctx, set, entries)
+	accounts := make([]*quota.Account, len(entries))
+	for i := range entries {
+		accounts[i] = &entries[i].Account
+	}
+	owners, err := s.OwnersAt(ctx, set, accounts, time.Now())
 	names := make([]string, len(owners))
 	for i, c := range owners {
 		if c != nil {
@@ -83,7 +87,7 @@ func (s *Store) NamesOf(ctx context.Context, entries []usage.Entry) ([]string, e
 type Matcher struct{ coverage *coverage }
 
 // Matcher returns that of any policies, sorted by id.
-func (s *Store) Matcher(ctx context.Context, set quota.Set) (*Matcher, error) {
+func (s *Store) Matcher(ctx context.Context, set quota.Set) (bill.Matcher, error) {
 	v, err := s.coverage(ctx, set)
 	return &Matcher{v}, err
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/paging"
-	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -89,35 +89,40 @@ func fullestFirst(a, b usage.Cursor) int {
 	return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Key, a.Key))
 }
 
-// PutInForce gives the entries of running periods the policy and the limit in force. Their included
-// amounts and overage stay those of the export. The entries are then only for display.
+// PutInForce gives entries their planned amount, and those of running periods the policy and the
+// limit in force. The entries are then only for display.
 func (b *Book) PutInForce(ctx context.Context, entries []usage.Entry) error {
-	running := func(e usage.Entry) bool { return e.Account.End.IsZero() || e.Account.End.After(time.Now()) }
-	if !slices.ContainsFunc(entries, running) {
+	if len(entries) == 0 {
 		return nil
 	}
-	current, err := b.inForce(ctx)
+	planner, err := b.Ledger.Bills().Planner(ctx)
+	if err != nil {
+		return err
+	}
+	rows := rowsOf(entries)
+	running, err := planner.Plan(ctx, rows)
 	if err != nil {
 		return err
 	}
 
-	offers, err := current.offers(ctx, entries)
-	for i, o := range offers {
-		if e := &entries[i]; running(*e) {
-			e.Record.Included = new(billed(e))
-			e.Account.Policy = o.decider.Policy
-			e.Account.Limit = o.decider.Limit
-			e.Account.Unlimited = o.decider.Unlimited
+	for i, r := range rows {
+		e := &entries[i]
+		e.Planned = r.Planned
+		if offer, runs := running[r]; runs {
+			e.Record.Included = new(r.Included()) // or else the new limit could stand in for it
+			e.Account.Policy = offer.Decider.Policy
+			e.Account.Limit = offer.Decider.Limit
+			e.Account.Unlimited = offer.Decider.Unlimited
 			e.Account.At = time.Time{} // no check had these terms
 		}
 	}
-	return err
+	return nil
 }
 
-// billed returns the included amount that the export shows.
-func billed(e *usage.Entry) quota.Amount {
-	if included := e.Summary(time.Now()).Included; included != nil {
-		return quota.Amount{Limit: *included}
+func rowsOf(entries []usage.Entry) []*bill.Row {
+	rows := make([]*bill.Row, len(entries))
+	for i := range entries {
+		rows[i] = entries[i].Row()
 	}
-	return quota.Amount{Unlimited: true}
+	return rows
 }

@@ -19,7 +19,6 @@ func TestListsUseTheLimitInForce(t *testing.T) {
 		c.use("free", 990, "upgraded", "overridden", "edited")
 		c.use("pro", 1000, "downgraded")
 		c.use("pro", 2500, "planless")
-		before, _ := c.export()
 
 		c.subscribe("upgraded", "pro")
 		c.subscribe("downgraded", "free")
@@ -32,9 +31,16 @@ func TestListsUseTheLimitInForce(t *testing.T) {
 		require.NoError(t, err)
 		assert.EqualValues(t, 5000, page.Entries[0].Account.Limit)
 
-		after, warnings := c.export()
-		assert.Equal(t, before, after)
+		rows, warnings := c.export()
 		assert.Empty(t, warnings)
+		var bills []string
+		for _, r := range rows {
+			bills = append(bills, fmt.Sprintf("%s: limit %d, %d by %s", r.Customer[0], r.Limit, r.Included, r.IncludedBy))
+		}
+		assert.Equal(t, []string{
+			"downgraded: limit 5000, 5000 by pro", "edited: limit 1000, 1000 by free", "overridden: limit 1000, 9900 by override of free",
+			"planless: limit 5000, 5000 by pro", "upgraded: limit 1000, 5000 by pro",
+		}, bills)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/spreadsheet"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -25,23 +26,24 @@ func (b *Book) Preview(ctx context.Context, before, after quota.Set) (warnings [
 	if len(meters) == 0 {
 		return nil, nil
 	}
-	current, err := b.inForce(ctx)
+	current, err := b.Ledger.Bills().InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
-	next := b.limitsOf(quota.NewIndex(after, current.index.Overrides()), before)
+	next := current.Under(after)
 
 	for _, meter := range meters {
 		var sum effect
 		err := b.Ledger.WalkRunning(ctx, usage.Filter{Meter: meter}, func(entries []usage.Entry) error {
-			was, err := current.offers(ctx, entries)
+			rows := rowsOf(entries)
+			was, err := current.Offers(ctx, rows)
 			if err != nil {
 				return err
 			}
 
-			will, err := next.offers(ctx, entries)
+			will, err := next.Offers(ctx, rows)
 			for i := range will {
-				sum.add(&entries[i], was[i], will[i], after)
+				sum.add(rows[i], was[i], will[i], after)
 			}
 			return err
 		})
@@ -56,54 +58,39 @@ func (b *Book) Preview(ctx context.Context, before, after quota.Set) (warnings [
 
 // Undone names the rows that include too much, if a change that began at a time takes a raise back.
 func (b *Book) Undone(ctx context.Context, before, after quota.Set, began time.Time) ([]string, error) {
-	meters := changedMeters(before, after)
-	if len(meters) == 0 {
-		return nil, nil
-	}
-	return b.Ledger.ReviewUndone(ctx, after.Policies, meters, began)
+	return b.Ledger.Bills().Undone(ctx, after.Policies, changedMeters(before, after), began)
 }
 
-// Erased returns the overage that one customer's next check on a meter would erase.
-func (b *Book) Erased(ctx context.Context, meter string, customer []string) (units int64, err error) {
-	page, err := b.Ledger.History(ctx, usage.Filter{Meter: meter, Customer: customer, ActiveAt: time.Now()}, usage.PageRequest{})
-	if err != nil || len(page.Entries) == 0 {
-		return 0, err
-	}
-	current, err := b.inForce(ctx)
-	if err != nil {
-		return 0, err
-	}
+// WatchOverage reads one customer's running periods on a meter. erased later returns by how much
+// the changes since then have lowered their overage.
+func (b *Book) WatchOverage(ctx context.Context, meter string, customer []string) (erased func() (int64, error)) {
+	page, err := b.History(ctx, usage.Filter{Meter: meter, Customer: customer, ActiveAt: time.Now()}, usage.PageRequest{})
+	return func() (units int64, _ error) {
+		if err != nil || len(page.Entries) == 0 {
+			return 0, err
+		}
+		current, err := b.Ledger.Bills().InForce(ctx)
+		if err != nil {
+			return 0, err
+		}
 
-	offers, err := current.offers(ctx, page.Entries)
-	for i, o := range offers {
-		units += erasedBy(o, &page.Entries[i])
+		rows := rowsOf(page.Entries)
+		offers, err := current.Offers(ctx, rows)
+		for i, o := range offers {
+			units += rows[i].Overage() - o.Overage(rows[i])
+		}
+		return units, err
 	}
-	return units, err
 }
 
 // changedMeters returns those that both sets have, with different quotas.
 func changedMeters(before, after quota.Set) []string {
-	was := quotasByMeter(before)
-	changed := quotasByMeter(after)
+	was := bill.QuotasByMeter(before)
+	changed := bill.QuotasByMeter(after)
 	maps.DeleteFunc(changed, func(meter string, quotas []*quota.Policy) bool {
 		return was[meter] == nil || reflect.DeepEqual(was[meter], quotas)
 	})
 	return slices.Sorted(maps.Keys(changed))
-}
-
-// erasedBy returns by how much an admitted check under an offer lowers an entry's overage.
-func erasedBy(o offer, e *usage.Entry) int64 {
-	if e.Inclusion != nil && e.Inclusion.InForce == o.included {
-		return 0
-	}
-	return max(0, overage(e, billed(e))-overage(e, o.included))
-}
-
-func overage(e *usage.Entry, included quota.Amount) int64 {
-	if included.Unlimited {
-		return 0
-	}
-	return max(0, -e.Record.Remaining(included.Limit))
 }
 
 // effect is what a change does to the running periods of a meter.
@@ -112,15 +99,15 @@ type effect struct {
 	spared, cutOff, overflowed group
 }
 
-func (f *effect) add(e *usage.Entry, was, will offer, after quota.Set) {
-	if units := erasedBy(will, e) - erasedBy(was, e); was.soft && units > 0 {
+func (f *effect) add(e *bill.Row, was, will bill.Offer, after quota.Set) {
+	if units := was.Overage(e) - will.Overage(e); was.Soft && units > 0 {
 		f.erased += units
 		f.spared.add(e)
 	}
 
 	switch {
-	case was.denies(e), !will.denies(e):
-	case after.Policy(will.decider.Policy).Overflow != "":
+	case was.Denies(e), !will.Denies(e):
+	case after.Policy(will.Decider.Policy).Overflow != "":
 		f.overflowed.add(e)
 	default:
 		f.cutOff.add(e)
@@ -129,7 +116,7 @@ func (f *effect) add(e *usage.Entry, was, will offer, after quota.Set) {
 
 func (f *effect) warnings(meter string) (list []string) {
 	if f.erased > 0 {
-		list = append(list, fmt.Sprintf("meter %s: this raise erases an overage of %d for %s, since one admitted check makes the new limit count for the whole period; "+
+		list = append(list, fmt.Sprintf("meter %s: this raise erases an overage of %d for %s, since the new limit counts for the whole period; "+
 			"to keep the overage, raise the limit when the next period begins", meter, f.erased, &f.spared))
 	}
 	if f.cutOff.count > 0 {
@@ -149,7 +136,7 @@ type group struct {
 	names []string
 }
 
-func (g *group) add(e *usage.Entry) {
+func (g *group) add(e *bill.Row) {
 	g.count++
 	g.names = append(g.names, cmp.Or(spreadsheet.Key(e.Account.Customer), "all callers"))
 	slices.Sort(g.names)

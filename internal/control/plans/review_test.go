@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/control"
-	"github.com/weirhq/weir/internal/model/bill"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/usage"
@@ -133,11 +133,12 @@ func TestABadCorrectionNamesItsField(t *testing.T) {
 		"period:":            {Meter: "calls", Period: "2026-12"},
 		"amount:":            {Meter: "calls", Amount: new(int64(-1))},
 		"keep:":              {Meter: "calls", Amount: new(int64(1)), Keep: true},
+		"planned:":           {Meter: "calls", Planned: true, Keep: true},
 		"message:":           {Meter: "calls", Message: "two\nlines"},
 		"no such row":        {Meter: "calls", Customer: []string{"nobody"}, Keep: true},
 	} {
 		t.Run(want, func(t *testing.T) {
-			require.ErrorContains(t, c.Plans.Include(t.Context(), r, func(_, _ usage.Entry) {}), want)
+			require.ErrorContains(t, c.Ledger.Include(t.Context(), r, nil, func(_, _ usage.Entry) {}), want)
 		})
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/control"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/customers"
-	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/migrations"
@@ -35,6 +36,7 @@ type company struct {
 func newCompany(t *testing.T, rows control.Rows, key, period string) *company {
 	t.Helper()
 	c := &company{Stores: control.New(control.Config{Rows: rows}), t: t, key: key, period: period, redis: map[string]quota.Record{}}
+	require.NoError(t, c.Ledger.Bills().CloseReported(t.Context())) // as a coordinator does at its start
 	c.apply("free", 1000)
 	c.apply("pro", 5000)
 	c.apply("payg", 1000)
@@ -45,22 +47,24 @@ func newCompany(t *testing.T, rows control.Rows, key, period string) *company {
 func onBothBackends(t *testing.T, key string, test func(*testing.T, *company)) {
 	t.Helper()
 	t.Run("memory", func(t *testing.T) { test(t, newCompany(t, control.InMemory(), key, "lifetime")) })
-	t.Run("PostgreSQL", func(t *testing.T) {
-		url := testenv.Postgres(t)
-		require.NoError(t, migrations.Up(t.Context(), url))
-		pool, err := postgres.Open(t.Context(), url)
-		require.NoError(t, err)
-		defer pool.Close()
-
-		test(t, newCompany(t, control.InPostgres(pool), key, "lifetime"))
-	})
+	t.Run("PostgreSQL", func(t *testing.T) { test(t, newCompany(t, control.InPostgres(openPool(t)), key, "lifetime")) })
 }
 
-// change gives a plan a limit, and returns the warnings. Only payg is soft.
+func openPool(t *testing.T) *pgxpool.Pool {
+	t.Helper()
+	url := testenv.Postgres(t)
+	require.NoError(t, migrations.Up(t.Context(), url))
+	pool, err := postgres.Open(t.Context(), url)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// change gives a plan a limit, and returns the warnings. Only free and pro are hard.
 func (c *company) change(plan string, limit int64, dryRun bool) string {
 	policies, err := quota.Parse(fmt.Appendf(nil,
 		"- { id: %s, match: { plan: %[1]s }, key: %s, algorithm: quota, meter: calls, period: %s, limit: %d, soft: %t, onStoreFailure: local }",
-		plan, c.key, c.period, limit, plan == "payg"))
+		plan, c.key, c.period, limit, plan != "free" && plan != "pro"))
 	require.NoError(c.t, err)
 
 	done, err := c.Policies.Apply(c.t.Context(), policystore.Change{Policies: policies, DryRun: dryRun})
@@ -89,10 +93,13 @@ func (c *company) subscribe(who, plan string) {
 
 // use reports an admitted check of each subject.
 func (c *company) use(plan string, cost int64, subjects ...string) {
+	c.report(c.checks(plan, cost, subjects...))
+}
+
+func (c *company) checks(plan string, cost int64, subjects ...string) (batch []quota.Usage) {
 	index, err := c.Policies.Store.Index(c.t.Context())
 	require.NoError(c.t, err)
 
-	var batch []quota.Usage
 	for _, who := range subjects {
 		attributes := map[string]string{c.key: who}
 		limit, _ := index.Limit(plan, attributes)
@@ -105,14 +112,18 @@ func (c *company) use(plan string, cost int64, subjects ...string) {
 		})
 		batch = append(batch, quota.Usage{Account: a, Record: c.redis[a.Key]})
 	}
+	return batch
+}
 
-	_, err = c.Ledger.ReportUsage(c.t.Context(), batch)
+func (c *company) report(batch []quota.Usage) {
+	_, err := c.Ledger.ReportUsage(c.t.Context(), batch)
 	require.NoError(c.t, err)
 }
 
 func (c *company) include(r bill.Correction) (rows int) {
 	r.Meter = "calls"
-	require.NoError(c.t, c.Plans.Include(c.t.Context(), r, func(_, _ usage.Entry) { rows++ }))
+	_, err := c.Ledger.Bills().Include(c.t.Context(), r, func(_, _ *bill.Row) { rows++ })
+	require.NoError(c.t, err)
 	return rows
 }
 
@@ -120,6 +131,8 @@ type row struct {
 	Customer                 []string
 	Name, Period, IncludedBy string
 	Limit, Included, Overage int64
+	Planned                  *int64
+	ToReview                 bool
 }
 
 func (c *company) export() (rows []row, warnings []string) {

@@ -23,7 +23,7 @@ func (e *Editor) reviewed(ctx context.Context, c policystore.Change, store func(
 	}
 	next := after(before, c)
 
-	// The first check under a raise erases the overage, so it is counted beforehand.
+	// A raise erases the overage, so it is counted beforehand.
 	previewing, cancel := context.WithTimeout(ctx, previewTime)
 	defer cancel()
 	preview, err := e.Plans.Preview(previewing, before, next)
@@ -49,17 +49,20 @@ func (e *Editor) reviewed(ctx context.Context, c policystore.Change, store func(
 	return done, nil
 }
 
-// overageWarnings says how much overage a stored or removed override of a soft quota will erase.
-func (e *Editor) overageWarnings(ctx context.Context, p *quota.Policy, o *quota.Override) []string {
-	if p == nil || !p.Soft || len(p.Key) != len(o.Key) {
-		return nil
+// watchOverage precedes a change of an override. warnings then says how much overage it has erased.
+func (e *Editor) watchOverage(ctx context.Context, p *quota.Policy, key []string) (warnings func() []string) {
+	if p == nil || !p.Soft || len(p.Key) != len(key) {
+		return func() []string { return nil }
 	}
 
-	switch units, err := e.Plans.Erased(ctx, p.MeterName(), p.Customer(KeyAttributes(p, o.Key))); {
-	case err != nil:
-		return []string{fmt.Sprintf("cannot tell whether this erases overage: %v; see weir usage show", err)}
-	case units > 0:
-		return []string{fmt.Sprintf("the customer's next check erases an overage of %d; to keep it, run weir usage include for them with --amount and the former limit", units)}
+	erased := e.Plans.WatchOverage(ctx, p.MeterName(), p.Customer(KeyAttributes(p, key)))
+	return func() []string {
+		switch units, err := erased(); {
+		case err != nil:
+			return []string{fmt.Sprintf("cannot tell whether this erases overage: %v; see weir usage show", err)}
+		case units > 0:
+			return []string{fmt.Sprintf("this erases an overage of %d; to keep it, run weir usage include for the customer with --amount and the former limit", units)}
+		}
+		return nil
 	}
-	return nil
 }

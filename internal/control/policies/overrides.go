@@ -77,9 +77,10 @@ func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove poli
 	if err != nil {
 		return nil, err
 	}
+	overageWarnings := e.watchOverage(ctx, keys.set.Policy(o.Policy), o.Key)
 	warnings, err = e.Store.ChangeOverride(ctx, *o, remove)
 	if err == nil {
-		warnings = append(warnings, e.overageWarnings(ctx, keys.set.Policy(o.Policy), o)...)
+		warnings = append(warnings, overageWarnings()...)
 	}
 	return slices.Concat(warnings, keys.literalPairs(o), keys.missWarnings(ctx, o), keys.rotationWarnings(ctx, o)), err
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/paging"
-	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/usage"
 )
@@ -13,7 +13,7 @@ import (
 // SetIncluded sets or keeps the included amount of a period.
 func (u Usage) SetIncluded(ctx context.Context, r *weirv1.SetIncludedRequest) (_ *weirv1.SetIncludedResponse, err error) {
 	c := bill.Correction{
-		Meter: r.GetMeter(), Period: r.GetPeriod(), Amount: r.Amount, Keep: r.GetKeep(),
+		Meter: r.GetMeter(), Period: r.GetPeriod(), Amount: r.Amount, Keep: r.GetKeep(), Planned: r.GetPlanned(),
 		DryRun: r.GetDryRun(), Author: auth.Author(ctx), Message: r.GetMessage(),
 	}
 	if len(r.GetCustomer()) > 0 || len(r.GetAttributes()) > 0 {
@@ -24,11 +24,20 @@ func (u Usage) SetIncluded(ctx context.Context, r *weirv1.SetIncludedRequest) (_
 	}
 
 	response := &weirv1.SetIncludedResponse{}
-	err = u.Plans.Include(ctx, c, func(before, after usage.Entry) {
+	left, err := u.Ledger.Bills().Include(ctx, c, func(before, after *bill.Row) {
 		response.Rows++
 		if len(response.Changes) < paging.Max {
-			response.Changes = append(response.Changes, &weirv1.IncludedChange{Before: toUsageEntry(before), After: toUsageEntry(after)})
+			response.Changes = append(response.Changes, &weirv1.IncludedChange{Before: rowMessage(before), After: rowMessage(after)})
 		}
 	})
+
+	response.RowsToReview = left.Count
+	for _, row := range left.Rows {
+		response.ToReview = append(response.ToReview, rowMessage(row))
+	}
 	return response, err
+}
+
+func rowMessage(r *bill.Row) *weirv1.UsageEntry {
+	return toUsageEntry(usage.Entry{Account: r.Account, Record: r.Record, Unit: r.Unit, Planned: r.Planned, Inclusion: r.Inclusion})
 }

@@ -189,6 +189,12 @@ func toUsageEntry(e usage.Entry) *weirv1.UsageEntry {
 		Used: s.Used, Limit: s.Limit, Granted: s.Granted, Waived: s.Waived, Remaining: s.Remaining, Overage: s.Overage,
 		Percent: e.Percent(), Regions: s.Regions, Final: s.Final, Included: s.Included,
 	}
+	if p := e.Planned; p != nil {
+		m.Planned = &weirv1.QuotaAmount{Limit: p.Limit, Unlimited: p.Unlimited}
+	}
+	if row := e.Row(); row.ToReview() {
+		m.PlannedOverage = new(row.PlannedOverage())
+	}
 	if !s.End.IsZero() {
 		m.Start, m.End = timestamppb.New(s.Start), timestamppb.New(s.End)
 	}

@@ -47,6 +47,7 @@ var layers = [][]string{
 	{"policystore"},
 	{"internal/control/pgtx"},
 	{"policystore/postgres"},
+	{"internal/control/bill"},
 	{"coordinator", "usage"},
 	{"internal/control"},
 

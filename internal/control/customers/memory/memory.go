@@ -59,6 +59,19 @@ func (b *Backend) Records(_ context.Context, ids []string) (map[string]directory
 	return found, nil
 }
 
+// CustomersAt implements customers.Backend.
+func (b *Backend) CustomersAt(_ context.Context, ids []string, at time.Time) (map[string]*directory.Customer, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	found := map[string]*directory.Customer{}
+	for _, id := range ids {
+		if r, ok := b.rows[id]; ok && r.Customer != nil {
+			found[id] = r.Customer.At(at)
+		}
+	}
+	return found, nil
+}
+
 // Due implements customers.Backend.
 func (b *Backend) Due(_ context.Context, at time.Time, limit int) (due []directory.Record, _ error) {
 	b.mu.Lock()

@@ -76,6 +76,17 @@ func (b *Backend) Records(ctx context.Context, ids []string) (map[string]directo
 	return found, b.read(ctx, collectRecords(found), selectRecords, ids)
 }
 
+// CustomersAt implements customers.Backend.
+func (b *Backend) CustomersAt(ctx context.Context, ids []string, at time.Time) (map[string]*directory.Customer, error) {
+	found := make(map[string]*directory.Customer, len(ids))
+	return found, b.read(ctx, func(rows pgx.Rows) error {
+		c := &directory.Customer{}
+		err := json.Unmarshal(rows.RawValues()[1], c)
+		found[string(rows.RawValues()[0])] = c.At(at)
+		return err
+	}, `SELECT id, customer FROM customers WHERE id = ANY($1) AND customer IS NOT NULL`, ids)
+}
+
 func collectRecords(into map[string]directory.Record) func(pgx.Rows) error {
 	return eachRecord(func(r directory.Record) {
 		r.Customer = r.Customer.At(time.Now())

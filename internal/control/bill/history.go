@@ -1,4 +1,4 @@
-package usage
+package bill
 
 import (
 	"context"
@@ -13,63 +13,55 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// includedSources finds what set the included amounts of one export. Records keep only the
-// amount, so it is looked up in the history of the policies and overrides, which is read at most once.
-type includedSources struct {
-	// policies returns the limits by meter, and overrides by customer.
-	policies, overrides func() (map[string][]pastLimit, error)
+// history has the former limits, each kind of which is read at most once.
+type history struct {
+	// policies returns them by meter.
+	policies func() (map[string][]pastLimit, error)
+	// overrides returns them by customer. The audit log may be pruned, so they only supply names.
+	overrides func() (map[string][]pastLimit, error)
 }
 
-// pastLimit is an amount that a policy or its override allowed for a time. until is zero while it lasts.
-type pastLimit struct {
-	quota.Plan
-	from, until time.Time
-	// soft is set only for a policy.
-	soft bool
-}
-
-// during reports whether a check of an account's period can have had the limit.
-func (l pastLimit) during(a *quota.Account) bool {
-	endedBefore := !l.until.IsZero() && !l.until.Add(reportMargin).After(a.Start)
-	return a.End.IsZero() || (l.from.Before(a.End) && !endedBefore)
-}
-
-// newIncludedSources takes any planned policies for a revision that starts now.
-func (l *Ledger) newIncludedSources(ctx context.Context, planned []quota.Policy) includedSources {
-	return includedSources{
-		policies:  sync.OnceValues(func() (map[string][]pastLimit, error) { return pastPolicies(ctx, l.policies, planned) }),
-		overrides: sync.OnceValues(func() (map[string][]pastLimit, error) { return pastOverrides(ctx, l.policies) }),
+// newHistory takes any proposed policies for a revision that starts now.
+func (b *Book) newHistory(ctx context.Context, proposed []quota.Policy) history {
+	return history{
+		policies:  sync.OnceValues(func() (map[string][]pastLimit, error) { return pastPolicies(ctx, b.policies, proposed) }),
+		overrides: sync.OnceValues(func() (map[string][]pastLimit, error) { return pastOverrides(ctx, b.policies) }),
 	}
 }
 
-// of names the policy or override behind an entry's included amount. It returns "" if the history has none.
-func (s includedSources) of(e Entry) (string, error) {
-	if e.includedByAdmin() {
+// source names the policy or override behind a row's included amount, or returns "".
+func (h history) source(r *Row) (string, error) {
+	if r.setByAdmin() {
 		return "weir usage include", nil
 	}
 
-	e = e.completed()
-	included, a := e.included(), &e.Account
-	fits := func(l pastLimit) bool { return l.Amount == included && l.during(a) }
-	byMeter, err := s.policies()
+	byMeter, err := h.policies()
 	if err != nil {
 		return "", err
 	}
-	policies := byMeter[a.Meter]
-	for _, latest := range e.plans() {
-		if latest.Amount != included {
-			continue
+	policies := byMeter[r.Account.Meter]
+	included := r.Included()
+	fits := func(l pastLimit) bool { return l.Amount == included && l.during(&r.Account) }
+	name := func(policy string) string {
+		if slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == policy && fits(l) }) {
+			return policy
 		}
-		if slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == latest.Policy && fits(l) }) {
-			return latest.Policy, nil
+		return overrideOf(policy)
+	}
+
+	for _, latest := range r.latest() {
+		if latest.Amount == included {
+			return name(latest.Policy), nil
 		}
-		return overrideOf(latest.Policy), nil
+	}
+	if r.Planned != nil && r.Planned.Amount == included {
+		return name(r.Planned.Policy), nil
 	}
 
 	// The record does not say which earlier plan the customer had.
 	var candidates []string
-	byCustomer, err := s.overrides()
-	for _, o := range byCustomer[customerText(a.Customer)] {
+	byCustomer, err := h.overrides()
+	for _, o := range byCustomer[customerText(r.Account.Customer)] {
 		if fits(o) && slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == o.Policy }) {
 			candidates = append(candidates, overrideOf(o.Policy))
 		}
@@ -88,8 +80,6 @@ func (s includedSources) of(e Entry) (string, error) {
 
 func overrideOf(policy string) string { return "override of " + policy }
 
-func customerText(values []string) string { return strings.Join(values, "\x00") }
-
 // amountOf reports false for numbers that name no amount.
 func amountOf(n *quota.Numbers) (quota.Amount, bool) {
 	switch {
@@ -102,7 +92,7 @@ func amountOf(n *quota.Numbers) (quota.Amount, bool) {
 }
 
 // pastPolicies reads the quotas of all revisions, newest first.
-func pastPolicies(ctx context.Context, store *policystore.Store, planned []quota.Policy) (map[string][]pastLimit, error) {
+func pastPolicies(ctx context.Context, store *policystore.Store, proposed []quota.Policy) (map[string][]pastLimit, error) {
 	byMeter := map[string][]pastLimit{}
 	var until time.Time
 	add := func(r policystore.Revision, policies []quota.Policy) {
@@ -125,8 +115,8 @@ func pastPolicies(ctx context.Context, store *policystore.Store, planned []quota
 		until = r.Time
 	}
 
-	if planned != nil {
-		add(policystore.Revision{Time: time.Now()}, planned)
+	if proposed != nil {
+		add(policystore.Revision{Time: time.Now()}, proposed)
 	}
 	return byMeter, store.PastQuotas(ctx, add)
 }

@@ -1,4 +1,4 @@
-package usage
+package bill
 
 import (
 	"slices"
@@ -10,6 +10,20 @@ import (
 // undoTime tells a mistake from a change of prices: a raise that ends sooner was taken back.
 // The history decides, so a corrected policy file counts like weir policy rollback.
 const undoTime = 31 * 24 * time.Hour
+
+// pastLimit is an amount that a policy or its override allowed for a time. until is zero while it lasts.
+type pastLimit struct {
+	quota.Plan
+	from, until time.Time
+	// soft is set only for a policy.
+	soft bool
+}
+
+// during reports whether a check of an account's period can have had the limit.
+func (l pastLimit) during(a *quota.Account) bool {
+	endedBefore := !l.until.IsZero() && !l.until.Add(reportMargin).After(a.Start)
+	return a.End.IsZero() || (l.from.Before(a.End) && !endedBefore)
+}
 
 // undoneRaise is a limit of a soft quota between two lower ones.
 type undoneRaise struct {
@@ -60,46 +74,31 @@ func meantAmount(history []pastLimit, i int) quota.Amount {
 	return meantAmount(history, earlier)
 }
 
-// explains reports whether a check under the raise can have set a completed entry's amount.
-func (u undoneRaise) explains(e Entry, lasting []pastLimit) bool {
-	if !u.during(&e.Account) || e.Record.Terms.At.Before(u.from.Add(-raisedMargin)) {
+// explains reports whether a check under the raise can have set a row's amount.
+func (u undoneRaise) explains(r *Row, lasting []pastLimit) bool {
+	if !u.during(&r.Account) || r.Record.Terms.At.Before(u.from.Add(-raisedMargin)) {
 		return false
 	}
 
-	included := e.included()
-	onPlan := slices.ContainsFunc(e.plans(), func(p quota.Plan) bool { return p.Policy == u.Policy })
+	included := r.Included()
+	onPlan := slices.ContainsFunc(r.latest(), func(p quota.Plan) bool { return p.Policy == u.Policy })
 	if !onPlan { // they may have left it since
 		return included == u.Amount &&
-			!slices.ContainsFunc(lasting, func(l pastLimit) bool { return l.Amount == included && l.during(&e.Account) })
+			!slices.ContainsFunc(lasting, func(l pastLimit) bool { return l.Amount == included && l.during(&r.Account) })
 	}
 
 	// A hard quota beside the soft one bounds what a check includes.
-	bounded := slices.ContainsFunc(e.plans(), func(p quota.Plan) bool { return p.Amount == included })
+	bounded := slices.ContainsFunc(r.latest(), func(p quota.Plan) bool { return p.Amount == included })
 	return included == u.Amount || (included.Less(u.Amount) && bounded)
 }
 
-// without returns what a completed entry would include without the raise, given the other limits
-// that the customer may have had under its policy.
-func (u undoneRaise) without(e Entry, all []undoneRaise, others []pastLimit) quota.Amount {
-	latest := slices.Clone(e.plans())
-	for i, plan := range latest {
-		if at := slices.IndexFunc(all, func(r undoneRaise) bool { return r.Plan == plan && r.during(&e.Account) }); at >= 0 {
-			latest[i].Amount = all[at].meant
-		}
-	}
-
-	amount := higher(u.meant, quota.Terms{Plans: latest}.Included())
-	for _, l := range others {
-		if l.Policy == u.Policy && l.during(&e.Account) {
+// without returns the most that the policy was meant to include in a row's period.
+func (u undoneRaise) without(r *Row, lasting []pastLimit) quota.Amount {
+	amount := u.meant
+	for _, l := range lasting {
+		if l.Policy == u.Policy && l.during(&r.Account) {
 			amount = higher(amount, l.Amount)
 		}
 	}
 	return amount
-}
-
-func higher(a, b quota.Amount) quota.Amount {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

@@ -1,0 +1,191 @@
+package bill
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// Correction gives rows an admin's amount. Without Amount, Keep or Planned, it takes back the
+// mistakes of which exports warn.
+type Correction struct {
+	Meter    string
+	Customer []string
+	// Period is empty for each customer's current one.
+	Period string
+	// Amount is for the row of a Customer, or else for those mistakes.
+	Amount *int64
+	// Keep and Planned are for the rows to review as well.
+	Keep, Planned bool
+
+	DryRun          bool
+	Author, Message string
+}
+
+// Include makes a correction, and passes each row that it sets to changed. It returns the selected
+// rows that are left to review.
+func (b *Book) Include(ctx context.Context, c Correction, changed func(before, after *Row)) (left Review, err error) {
+	s := Selection{Meter: c.Meter, Period: c.Period, Customer: c.Customer}
+	if err := cmp.Or(c.validate(), b.ledger.Check(ctx, s)); err != nil {
+		return left, err
+	}
+	if err := b.refreshFullest(ctx, s); err != nil {
+		return left, err
+	}
+	g, err := b.Read(ctx)
+	if err != nil {
+		return left, err
+	}
+
+	hasRows := false
+	err = b.walkPeriod(ctx, s, func(rows []*Row) error {
+		hasRows = true
+		changes, err := c.changes(ctx, g, rows, &left)
+		if err == nil && !c.DryRun {
+			err = b.saveInclusions(ctx, c, changes)
+		}
+		if err != nil {
+			return err
+		}
+
+		for _, change := range changes {
+			changed(change.before, change.after)
+		}
+		return nil
+	})
+	if err == nil && !hasRows {
+		return left, fmt.Errorf("%w: meter %s has no such row in %s; check the customer and the period with weir usage export",
+			quota.ErrNotFound, c.Meter, cmp.Or(c.Period, "the current period"))
+	}
+	return left, err
+}
+
+func (c Correction) validate() error {
+	switch {
+	case c.Meter == "":
+		return fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
+	case c.Amount != nil && c.Keep:
+		return fmt.Errorf("%w: keep: leaves the amount as it is; give either amount or keep", quota.ErrInvalid)
+	case c.Planned && (c.Amount != nil || c.Keep):
+		return fmt.Errorf("%w: planned: sets the plan's amount; give only one of planned, amount and keep", quota.ErrInvalid)
+	case c.Amount != nil && (*c.Amount < 0 || *c.Amount > MaxAmount):
+		return fmt.Errorf("%w: amount: must be between 0 and %d", quota.ErrInvalid, MaxAmount)
+	case !report.PlainText(c.Message):
+		return fmt.Errorf("%w: message: must be one line of at most %d bytes", quota.ErrInvalid, report.MaxText)
+	}
+	return nil
+}
+
+// change is a row around a correction.
+type change struct{ before, after *Row }
+
+// changes passes the rows that stay as they are to left.
+func (c Correction) changes(ctx context.Context, g *Reading, rows []*Row, left *Review) (changes []change, err error) {
+	if _, err := g.planner.Plan(ctx, rows); err != nil {
+		return nil, err
+	}
+
+	for _, r := range rows {
+		amount, selected, err := c.amountFor(r, g.mistakes)
+		if err != nil {
+			return nil, err
+		}
+		if !selected {
+			left.consider(r)
+			continue
+		}
+
+		after := *r
+		after.Inclusion = &Inclusion{Amount: amount, At: time.Now().UTC(), InForce: lowest(r.latest()).Amount}
+		if r.Planned != nil {
+			after.Inclusion.InForce = r.Planned.Amount
+		}
+		changes = append(changes, change{r, &after})
+	}
+	return changes, nil
+}
+
+func (c Correction) amountFor(r *Row, m *mistakes) (amount quota.Amount, selected bool, err error) {
+	x, mistaken, err := m.of(r)
+	if err != nil {
+		return amount, false, err
+	}
+
+	named := len(c.Customer) > 0
+	switch {
+	case c.Amount != nil:
+		return quota.Amount{Limit: *c.Amount}, named || mistaken, nil
+	case c.Keep:
+		return r.Included(), named || mistaken || r.ToReview(), nil
+	case !c.Planned:
+		return x.meant, mistaken, nil
+	case r.Planned == nil:
+		return amount, false, fmt.Errorf("%w: planned: %s has no planned amount, as for any period that ended before the upgrade; give a customer and an amount",
+			quota.ErrInvalid, r.Account.Period)
+	case named:
+		return r.Planned.Amount, true, nil
+	}
+	return r.least(), mistaken || r.ToReview(), nil
+}
+
+// saveInclusions writes the audit log first, since a repeated call would not select a saved row.
+func (b *Book) saveInclusions(ctx context.Context, c Correction, changes []change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+
+	var logged []policystore.AuditEntry
+	var keys []string
+	byKey := map[string]*Inclusion{}
+	for _, change := range changes {
+		entry, err := change.auditEntry(c)
+		if err != nil {
+			return err
+		}
+		logged = append(logged, entry)
+		keys = append(keys, change.after.Account.Key)
+		byKey[change.after.Account.Key] = change.after.Inclusion
+	}
+	if err := b.policies.Record(ctx, logged); err != nil {
+		return err
+	}
+
+	// Skipping the rows that an earlier attempt has written makes retries smaller.
+	err := b.ledger.Update(ctx, keys, func(r *Row) bool {
+		stored := r.Inclusion
+		r.Inclusion = byKey[r.Account.Key]
+		return stored == nil || !stored.At.Equal(r.Inclusion.At) || stored.Amount != r.Inclusion.Amount
+	})
+	if err != nil {
+		return fmt.Errorf("the change is in the audit log but not yet stored; repeat it: %w", err)
+	}
+	return nil
+}
+
+// auditedRow is a row as the audit log shows it. Included is nil if it is unlimited.
+type auditedRow struct {
+	Meter    string `json:"meter,omitempty"`
+	Period   string `json:"period,omitempty"`
+	Included *int64 `json:"included"`
+	Overage  int64  `json:"overage"`
+}
+
+func (change change) auditEntry(c Correction) (policystore.AuditEntry, error) {
+	before, err := json.Marshal(auditedRow{Included: Units(change.before.Included()), Overage: change.before.Overage()})
+	if err != nil {
+		return policystore.AuditEntry{}, err
+	}
+
+	a := &change.after.Account
+	after, err := json.Marshal(auditedRow{a.Meter, a.Period, Units(change.after.Included()), change.after.Overage()})
+	return policystore.AuditEntry{
+		Actor: c.Author, Kind: policystore.AuditGrant, Action: "include", Subject: a.Policy,
+		Key: report.AuditKey(a.Customer), Before: before, After: after, Message: c.Message,
+	}, err
+}

@@ -1,0 +1,140 @@
+package bill
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// raisedMargin is how far the time of a change can be from the time at which a node applies it.
+const raisedMargin = 30 * time.Second
+
+// mistake says that a check ran under a limit that was certainly not meant.
+type mistake struct {
+	cause string
+	// meant is what the row should include.
+	meant quota.Amount
+	ended time.Time
+}
+
+// mistakes finds the rows that a raise has reached that was then taken back, or a plan that a
+// restore had brought back. Other rows that include more than their plan are only to review.
+type mistakes struct {
+	history  history
+	restored map[rowName]restoredPlan
+	meters   map[string]meterHistory
+}
+
+type rowName struct{ meter, subject, period string }
+
+type restoredPlan struct {
+	directory.Raised
+	// found is the time of weir restore apply.
+	found time.Time
+}
+
+// meterHistory has all limits of a meter's policies.
+type meterHistory struct {
+	undone  []undoneRaise
+	lasting []pastLimit
+}
+
+func (b *Book) findMistakes(ctx context.Context, h history) (*mistakes, error) {
+	m := &mistakes{history: h, restored: map[rowName]restoredPlan{}, meters: map[string]meterHistory{}}
+	for q := (policystore.AuditQuery{Subject: directory.RaisedSubject, Limit: paging.Max}); ; {
+		entries, more, err := b.policies.Audit(ctx, q)
+		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store without an audit log has no directory
+			return nil, err
+		}
+		for _, e := range entries {
+			q.Before = e.Number
+			if e.Action != directory.RaisedAction {
+				continue
+			}
+			var list []directory.Raised
+			if err := json.Unmarshal(e.After, &list); err != nil {
+				return nil, err
+			}
+			for _, one := range list {
+				name := rowName{one.Meter, customerText(one.Subject), one.Period}
+				if _, newer := m.restored[name]; !newer {
+					m.restored[name] = restoredPlan{one, e.Time}
+				}
+			}
+		}
+		if !more {
+			return m, nil
+		}
+	}
+}
+
+// of reports whether a mistake has raised a row's amount.
+func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
+	included := r.Included()
+	if !r.least().Less(included) {
+		return x, false, nil
+	}
+
+	x, found = m.afterRestore(r)
+	if !found {
+		x, found, err = m.afterRollback(r)
+	}
+	x.meant = higher(x.meant, r.least())
+
+	// Without a planned amount, a check that the mistake did not reach tells the plan.
+	latest := lowest(r.latest()).Amount
+	if r.Planned == nil && (latest.Less(included) || r.Record.Terms.At.After(x.ended.Add(raisedMargin))) {
+		x.meant = higher(x.meant, latest)
+	}
+	return x, found && x.meant.Less(included), err
+}
+
+func (m *mistakes) afterRestore(r *Row) (mistake, bool) {
+	raised, named := m.restored[rowName{r.Account.Meter, customerText(r.Account.Customer), r.Account.Period}]
+	if !named || r.Included() != raised.Included {
+		return mistake{}, false
+	}
+
+	cause := fmt.Sprintf("customer %s had a check under a larger plan while a restore had lost their downgrade", raised.Customer)
+	return mistake{cause, quota.Amount{Limit: raised.Plan}, raised.found}, true
+}
+
+func (m *mistakes) afterRollback(r *Row) (mistake, bool, error) {
+	h, err := m.ofMeter(r.Account.Meter)
+	i := slices.IndexFunc(h.undone, func(u undoneRaise) bool { return u.explains(r, h.lasting) })
+	if i < 0 {
+		return mistake{}, false, err
+	}
+
+	raise := h.undone[i]
+	return mistake{fmt.Sprintf("a check ran under a raise of %s that is taken back", raise.Policy), raise.without(r, h.lasting), raise.until}, true, nil
+}
+
+func (m *mistakes) ofMeter(meter string) (meterHistory, error) {
+	h, known := m.meters[meter]
+	if known {
+		return h, nil
+	}
+	byMeter, err := m.history.policies()
+	if err != nil {
+		return h, err
+	}
+
+	h.undone = undoneRaises(byMeter[meter])
+	for _, l := range byMeter[meter] {
+		if !slices.ContainsFunc(h.undone, func(u undoneRaise) bool { return u.pastLimit == l }) {
+			h.lasting = append(h.lasting, l)
+		}
+	}
+
+	m.meters[meter] = h
+	return h, nil
+}

@@ -1,0 +1,38 @@
+// Package postgres remembers in PostgreSQL up to when periods are closed.
+package postgres
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/weirhq/weir/internal/control/bill"
+	"github.com/weirhq/weir/internal/control/pgtx"
+)
+
+// Progress is a bill.Progress.
+type Progress struct{ pool *pgxpool.Pool }
+
+var _ bill.Progress = Progress{}
+
+// New returns one over a pool from policystore/postgres.Open, which the caller closes.
+func New(pool *pgxpool.Pool) Progress { return Progress{pool} }
+
+// ClosedUntil implements bill.Progress. Its insert fails during a restore, which adds the key last.
+func (p Progress) ClosedUntil(ctx context.Context, now time.Time) (until time.Time, err error) {
+	err = p.pool.QueryRow(ctx, `SELECT closed_until FROM usage_closing`).Scan(&until)
+	if errors.Is(err, pgx.ErrNoRows) {
+		err = p.pool.QueryRow(ctx, `INSERT INTO usage_closing AS c (closed_until) VALUES ($1)
+			ON CONFLICT (only_row) DO UPDATE SET closed_until = c.closed_until RETURNING closed_until`, now).Scan(&until)
+	}
+	return until, pgtx.Translate(err)
+}
+
+// Advance implements bill.Progress.
+func (p Progress) Advance(ctx context.Context, to time.Time) error {
+	_, err := p.pool.Exec(ctx, `UPDATE usage_closing SET closed_until = $1 WHERE closed_until < $1`, to)
+	return pgtx.Translate(err)
+}

@@ -1,0 +1,234 @@
+package plans_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/control"
+	"github.com/weirhq/weir/internal/control/bill"
+	"github.com/weirhq/weir/internal/control/customers"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+var february = time.Date(2000, time.February, 1, 0, 0, 0, 0, time.UTC)
+
+func (c *company) overrideUntil(plan, who string, limit int64, expires time.Time) {
+	o := quota.Override{Policy: plan, Key: []string{who}, Numbers: &quota.Numbers{Limit: &limit}, Expires: expires}
+	require.NoError(c.t, c.Policies.Store.SetOverride(c.t.Context(), o))
+}
+
+func (c *company) removeOverride(plan, who string) {
+	require.NoError(c.t, c.Policies.Store.SetOverride(c.t.Context(), quota.Override{Policy: plan, Key: []string{who}}))
+}
+
+// closeAfter runs the coordinator's job after a time.
+func (c *company) closeAfter(d time.Duration) {
+	time.Sleep(d)
+	require.NoError(c.t, c.Ledger.Bills().CloseReported(c.t.Context()))
+}
+
+// bills describes the rows of an export that must not warn.
+func (c *company) bills() (bills []string) {
+	c.t.Helper()
+	rows, warnings := c.export()
+	require.Empty(c.t, warnings)
+	for _, r := range rows {
+		text := fmt.Sprintf("%d over %d", r.Overage, r.Included)
+		if r.Planned != nil {
+			text += fmt.Sprintf(", planned %d", *r.Planned)
+		}
+		if r.ToReview {
+			text += ", to review"
+		}
+		bills = append(bills, text)
+	}
+	return bills
+}
+
+func TestARowIncludesItsPlanWithoutAFurtherCall(t *testing.T) {
+	for name, play := range map[string]func(*company){
+		"an upgrade":  func(c *company) { c.subscribe("acme", "pro") },
+		"an override": func(c *company) { c.override("payg", "acme", 5000) },
+		"a raise":     func(c *company) { c.apply("payg", 5000) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBothBackends(t, "customer", func(t *testing.T, c *company) {
+				c.subscribe("acme", "payg")
+				c.use("payg", 4000, "acme")
+				play(c)
+				assert.Equal(t, []string{"0 over 5000, planned 5000"}, c.bills())
+
+				page, err := c.Plans.History(t.Context(), usage.Filter{}, usage.PageRequest{})
+				require.NoError(t, err)
+				assert.Zero(t, page.Entries[0].Summary(time.Now()).Overage)
+			})
+		})
+	}
+}
+
+func TestABatchUnderAMistypedCutIsBilledByThePlan(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		c.apply("payg", 5000)
+		time.Sleep(40 * day)
+		c.apply("payg", 500)
+		c.use("payg", 4000, "acme")
+		c.apply("payg", 5000)
+		assert.Equal(t, []string{"0 over 5000, planned 5000"}, c.bills())
+	})
+}
+
+func TestErasedOverageIsToReviewWhateverTheCause(t *testing.T) {
+	// Each has one check of 3000 under a limit of 5000, and ends with a limit of 1000.
+	for name, play := range map[string]func(*company){
+		"an override that ends a minute after the period": func(c *company) {
+			c.overrideUntil("payg", "acme", 5000, february.Add(time.Minute))
+			time.Sleep(time.Until(february))
+			c.use("payg", 3000, "acme")
+			time.Sleep(time.Minute)
+		},
+		"a wrong plan, or a downgrade": func(c *company) {
+			c.subscribe("acme", "pro")
+			c.use("pro", 3000, "acme")
+			c.subscribe("acme", "payg")
+		},
+		"a mistyped override": func(c *company) {
+			c.override("payg", "acme", 5000)
+			c.use("payg", 3000, "acme")
+			c.removeOverride("payg", "acme")
+		},
+		"a typo in a policy's first version": func(c *company) {
+			c.apply("new", 5000)
+			c.use("new", 3000, "acme")
+			c.apply("new", 1000)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			monthly(t, func(t *testing.T, c *company) {
+				play(c)
+				for _, harmless := range []bill.Correction{{Meter: "calls", DryRun: true}, {Meter: "calls"}, {Meter: "calls", Customer: []string{"acme"}}} {
+					left, err := c.Ledger.Bills().Include(t.Context(), harmless, func(_, _ *bill.Row) { t.Error("a row is changed") })
+					require.NoError(t, err)
+					require.Len(t, left.Rows, 1)
+					assert.EqualValues(t, 2000, left.Rows[0].PlannedOverage())
+				}
+				assert.Equal(t, []string{"0 over 5000, planned 1000, to review"}, c.bills())
+
+				assert.Equal(t, 1, c.include(bill.Correction{Keep: true}))
+				assert.Equal(t, []string{"0 over 5000, planned 1000"}, c.bills())
+				assert.Equal(t, 1, c.include(bill.Correction{Customer: []string{"acme"}, Planned: true}))
+				assert.Equal(t, []string{"2000 over 1000, planned 1000"}, c.bills())
+			})
+		})
+	}
+}
+
+func TestAPlainCorrectionBillsNoDowngradeThatFollowsATypo(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		time.Sleep(time.Hour)
+		c.apply("payg", 10_000)
+		c.use("payg", 1200, "acme")
+		time.Sleep(time.Hour)
+		c.apply("payg", 1000)
+		c.override("payg", "acme", 100)
+		c.include(bill.Correction{})
+		assert.Equal(t, []int64{200}, c.overages())
+	})
+}
+
+func TestNoAmountDependsOnTheAuditLog(t *testing.T) {
+	pool := openPool(t)
+	c := newCompany(t, control.InPostgres(pool), "customer", "lifetime")
+	c.apply("payg", 10_000)
+	c.use("payg", 3001, "acme")
+	c.override("payg", "acme", 5000)
+	_, err := pool.Exec(t.Context(), `DELETE FROM audit`)
+	require.NoError(t, err)
+
+	assert.NotContains(t, c.apply("payg", 1000), "invoice an overage")
+	c.include(bill.Correction{})
+	assert.Equal(t, []string{"0 over 5000, planned 5000"}, c.bills())
+}
+
+func TestAnEndedPeriodKeepsItsPlannedAmount(t *testing.T) {
+	key := keyhash.Of("sk_live_8f14e45fceea167a")
+	changes := map[string]func(*company, string){
+		"nothing":      func(*company, string) {},
+		"a plan":       func(c *company, _ string) { c.subscribe("acme", "free") },
+		"an override":  func(c *company, who string) { c.override("pro", who, 9000) },
+		"a removal":    func(c *company, who string) { c.removeOverride("pro", who) },
+		"a policy":     func(c *company, _ string) { c.apply("pro", 9000) },
+		"a due change": func(c *company, _ string) { require.NoError(c.t, c.Customers.StoreDue(c.t.Context())) },
+		"a deletion": func(c *company, _ string) {
+			_, err := c.Customers.Delete(c.t.Context(), "acme", false, customers.Author{})
+			require.NoError(c.t, err)
+		},
+		"an import": func(c *company, _ string) {
+			_, err := c.Customers.Import(c.t.Context(), customers.Import{Total: 1, Batches: func(yield func([]directory.Edit, error) bool) {
+				yield([]directory.Edit{{ID: "acme", Attributes: map[string]string{"plan": "free"}}}, nil)
+			}})
+			require.NoError(c.t, err)
+		},
+	}
+	for name, change := range changes {
+		for attribute, who := range map[string]string{"customer": "acme", "apiKey": key.Hex()} {
+			t.Run(name+" by "+attribute, func(t *testing.T) {
+				simtime.Test(t, func(t *testing.T) {
+					c := newCompany(t, control.InMemory(), attribute, "month")
+					c.set(directory.Edit{ID: "acme", Keys: []directory.Key{{Hash: key}}})
+					c.use("payg", 4000, who)
+					c.subscribe("acme", "pro")
+					c.set(directory.Edit{ID: "acme", Schedule: map[string]directory.Scheduled{"plan": {Value: "payg", When: directory.When{At: february}}}})
+					c.override("pro", who, 2000)
+					c.overrideUntil("pro", who, 3000, february)
+
+					time.Sleep(time.Until(february.Add(90 * time.Second)))
+					change(c, who)
+					want := []string{"1000 over 3000, planned 3000"}
+					assert.Equal(t, want, c.bills())
+					c.closeAfter(time.Minute)
+					c.closeAfter(40 * day)
+					assert.Equal(t, want, c.bills())
+				})
+			})
+		}
+	}
+}
+
+func TestAPolicyCountsAsItWasAtThePeriodsEnd(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		c.use("payg", 4000, "acme")
+		c.apply("payg", 2000)
+		time.Sleep(time.Until(february))
+		c.apply("payg", 9000)
+		c.closeAfter(2 * time.Minute)
+		assert.Equal(t, []string{"2000 over 2000, planned 2000"}, c.bills())
+	})
+}
+
+func TestUsageThatArrivesAfterItsPeriodGoesByItsCheck(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		late := c.checks("payg", 4000, "acme")
+		time.Sleep(time.Until(february))
+		c.subscribe("acme", "pro")
+		c.report(late)
+		assert.Equal(t, []string{"3000 over 1000, planned 1000"}, c.bills())
+	})
+}
+
+// After a rollback to an older release, nothing closes periods, and changes go unnoticed.
+func TestAFinalRowGetsNoPlannedAmount(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		c.use("payg", 4000, "acme")
+		c.subscribe("acme", "pro")
+		c.closeAfter(time.Until(february.Add(25 * time.Hour)))
+		assert.Equal(t, []string{"3000 over 1000"}, c.bills())
+	})
+}
