@@ -27,7 +27,8 @@ type exported struct {
 	Limit, Included, Remaining              *int64
 	Used, Granted, Waived, Overage          int64
 	Regions                                 map[string]int64
-	Final                                   bool
+	Final, ToReview                         bool
+	Planned                                 json.RawMessage
 }
 
 type exportedDay struct {
@@ -56,6 +57,11 @@ func (e exported) row() row {
 	}
 }
 
+func (l *life) invoicedOf(e exported) invoiced {
+	planned := decode[*int64](l, e.Planned)
+	return invoiced{e.row(), *cmp.Or(planned, new(int64(unlimited))), e.ToReview}
+}
+
 func decode[T any](l *life, text []byte) (value T) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
@@ -76,6 +82,8 @@ func (l *life) export(format usage.Format, daily bool) []byte {
 // compare waits for all reports and events, and judges them.
 func (l *life) compare() {
 	time.Sleep(reportTime)
+	l.endPeriods()
+	l.closePeriods()
 	l.rows = decode[[]exported](l, l.export(usage.JSON, false))
 	l.compareRows()
 	l.compareLists()
@@ -94,16 +102,20 @@ func (l *life) compareRows() {
 			return
 		}
 		listed[a.accountID] = true
-		var want []row
-		for _, t := range a.terms {
-			want = append(want, a.row(t, t[0], l.oracle.unit))
+		var want []invoiced
+		allow := func(t terms) {
+			for _, planned := range l.oracle.plannedAmounts(a, t, l.presentPlans(), time.Now()) {
+				want = append(want, a.invoice(a.row(t, t[0], l.oracle.unit), planned))
+			}
+		}
+		for _, t := range slices.Backward(a.terms) {
+			allow(t)
 		}
 		if a.restored && !a.checked { // no rule chooses a plan, but the figures must fit the one shown
-			shown := term{offer{id: got.policy}, got.limit}
-			want = append(want, a.row(terms{shown}, shown, l.oracle.unit))
+			allow(terms{{offerNamed(got.policy), got.limit}})
 		}
-		if !slices.Contains(want, got) {
-			l.differs("the export has\n\t%+v, and should have\n\t%+v", got, want[len(want)-1])
+		if billed := l.invoicedOf(e); !slices.Contains(want, billed) {
+			l.differs("the export has\n\t%+v, and should have\n\t%+v", billed, want[0])
 		}
 		for named := range strings.SplitSeq(e.IncludedBy, " or ") {
 			if sources := l.sourcesOf(got); !slices.Contains(sources, named) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/weirhq/weir/internal/model/bill"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -17,12 +17,14 @@ import (
 func (l *life) include(c bill.Correction, want int64) (rows int) {
 	l.tell("include %d for %v", want, c.Customer)
 	c.Meter = callsMeter
-	l.must(l.cluster.coordinator.Load().Plans.Include(l.t.Context(), c, func(_, e usage.Entry) {
+	_, err := l.ledger().Bills().Include(l.t.Context(), c, func(_, e *bill.Row) {
 		a := l.oracle.find(accountID{callsMeter, e.Account.Customer[0], e.Account.Period})
 		a.highest = &want
 		a.setByAdmin = &want
+		a.plannedForAdmin = l.oracle.agreement(l.listedPlans(), time.Now()).lastCall(a, a.terms[0])
 		rows++
-	}))
+	})
+	l.must(err)
 	return rows
 }
 

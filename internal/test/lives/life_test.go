@@ -32,6 +32,8 @@ type life struct {
 	everyRegion map[string]bool
 	// forgotten lists the copies that a region's Redis lacks, and has not missed yet.
 	forgotten map[regionCopy]bool
+	// unrepaired says that the directory may lack changes of plans, which a restore has lost.
+	unrepaired bool
 	// redisReturned is the end of the last outage.
 	redisReturned time.Time
 
@@ -66,6 +68,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 			t.Fatal(err)
 		}
 		defer l.cluster.close()
+		l.closePeriods()
 		l.apply(c, fmt.Sprintf("%+v", c))
 		for _, region := range []string{"ap", "eu", "us"} {
 			l.addRegion(region)
@@ -84,6 +87,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 
 // tell adds an action to the story.
 func (l *life) tell(format string, args ...any) {
+	l.endPeriods()
 	if l.compared = false; l.difference == "" {
 		l.story = append(l.story, time.Now().UTC().Format("2006-01-02 15:04:05.0  ")+fmt.Sprintf(format, args...))
 	}
@@ -118,5 +122,6 @@ func (l *life) rest() {
 
 func (l *life) waitUntil(t time.Time) {
 	l.rest()
+	defer l.closePeriodsUntil(t)()
 	l.cluster.skipTo(t)
 }

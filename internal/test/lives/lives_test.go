@@ -92,6 +92,9 @@ func play(t *testing.T, seed uint64, steps []uint64) (failure string) {
 		if seed%3 == 0 && l.difference == "" {
 			p.Rand = random
 			p.mistypedLimit()
+		} else if l.difference == "" {
+			p.Rand = random
+			p.lastCalls()
 		}
 		if seed%3 == 1 && l.difference == "" {
 			p.someContract(seed)

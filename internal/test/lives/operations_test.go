@@ -490,7 +490,7 @@ func (p *player) databaseLoss() {
 	if p.rest(); untilHalfHour(time.Now()) < 10*time.Minute {
 		return
 	}
-	position := p.cluster.usageRows.position()
+	position := p.backUp()
 	actions := []func(){p.checks, p.changePlan, p.someGrant, p.lateCorrection, p.someReset}
 	for range 3 {
 		pick(p.Rand, append(actions, p.grantAgainOrWithdraw)...)()

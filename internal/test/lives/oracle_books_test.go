@@ -22,8 +22,12 @@ type account struct {
 	// checked says that a check has left its terms, and highest is the most that an admitted one included.
 	checked bool
 	highest *int64
-	// setByAdmin is the amount of the last weir usage include.
-	setByAdmin *int64
+	// setByAdmin is the amount of the last weir usage include, which replaced plannedForAdmin.
+	setByAdmin      *int64
+	plannedForAdmin int64
+	seen            []seenTerms
+	// atEnd is nil while the period runs.
+	atEnd *agreement
 	// admitted says that a check has passed, perhaps at no cost.
 	admitted bool
 	// zones are those in which the days of credits may be counted: the customer's, at each check and correction.
@@ -97,6 +101,7 @@ func (a *account) see(t terms, admitted bool) {
 		return
 	}
 	a.terms, a.checked = []terms{t}, true
+	a.seen = append(a.seen, seenTerms{t, time.Now()})
 	a.denials = slices.DeleteFunc(a.denials, func(d denial) bool { return d.limit != t[0].limit }) // another limit ends a denial
 	if admitted && (a.highest == nil || *a.highest < t.included()) {
 		a.highest = new(t.included())
@@ -107,6 +112,7 @@ func (a *account) see(t terms, admitted bool) {
 func (a *account) name(t terms) {
 	if !a.checked {
 		a.terms = append(a.terms, t)
+		a.seen = append(a.seen, seenTerms{t, time.Now()})
 	}
 }
 

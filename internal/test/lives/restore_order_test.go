@@ -83,6 +83,8 @@ func (p *player) restoresAmongChanges() {
 			p.plans[tenant] = pick(p.Rand, plans...)
 			p.list(tenant, p.plans[tenant])
 		}
+		p.endPeriods()
+		p.unrepaired = true
 		s.backUp()
 		for range 4 + p.IntN(24) {
 			s.do(pick(p.Rand, s.backUp, s.goBack, s.goBack, s.repair, billedChange, s.setPlan, s.setPlan, s.schedule, s.cancel, s.setCap,
@@ -90,6 +92,8 @@ func (p *player) restoresAmongChanges() {
 		}
 		s.do(s.goBack)
 		s.do(s.repair)
+		p.endPeriods()
+		p.unrepaired = false
 		s.record("acknowledge")
 		s.remove()
 		if s.blocked {

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/recovery"
-	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -35,6 +35,23 @@ func (l *life) invoice() (overage int64, warnings []string) {
 	require.NoError(l.t, json.Unmarshal(file.Bytes(), &rows))
 	require.Len(l.t, rows, 1)
 	return rows[0].Overage, warnings
+}
+
+func TestALostDowngradeDoesNotCloseAPeriod(t *testing.T) {
+	unjudgedExample(t, func(t *testing.T, l *life) {
+		l.list("acme", "business")
+		d := l.dump()
+		l.list("acme", "payg")
+		l.check(acme("payg", 50_000, "us"))
+		l.waitUntil(date(2027, time.February, 1).Add(-10 * time.Minute))
+		l.restoreDump(d, false, func(kept *recovery.Copy) {
+			time.Sleep(15 * time.Minute)
+			l.closePeriods()
+			l.applyCopy(kept)
+		})
+		overage, _ := l.invoice()
+		assert.EqualValues(t, 49_000, overage)
+	})
 }
 
 func TestACheckUnderALostDowngradeIsNamed(t *testing.T) {

@@ -38,7 +38,7 @@ func (l *life) dump() dump {
 	}
 	former, err := l.cluster.rows.Customers.FormerKeys(l.t.Context(), ids)
 	l.must(err)
-	return dump{page.Changes, former, l.cluster.usageRows.position()}
+	return dump{page.Changes, former, l.backUp()}
 }
 
 // restoreDump goes back to a dump, and repairs it before the usage has returned or afterwards. repair gets the copy that a node has kept.

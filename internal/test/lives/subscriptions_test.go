@@ -93,6 +93,7 @@ func (p *player) datedChange() {
 		cross := func() {
 			p.check(p.callOf(tenant))
 			time.Sleep(time.Until(at))
+			p.endPeriods()
 			p.plans[tenant], p.listed[tenant].plan = next, next
 			p.check(p.callOf(tenant))
 		}
@@ -125,6 +126,8 @@ func TestADowngradeUnderLoadNeedsNoCoordinator(t *testing.T) {
 				})
 			}
 			calls.Wait()
+			l.endPeriods()
+			l.listed["acme"].plan = "payg"
 			for _, p := range answers {
 				l.judge(p)
 			}
