@@ -150,7 +150,8 @@ func (s *shuffle) goBack() {
 	s.extendTrail()
 	b, lost := s.backups[n], s.entryIDs(s.log.Backend)
 	maps.DeleteFunc(lost, func(id string, _ bool) bool { return b.entries[id] })
-	s.log.lost, b.usage = lost, s.cluster.usageRows.position()
+	s.log.lost = lost
+	b.usage = s.life.backUp()
 	s.cluster.rows.Policies = s.log
 	s.restoreDump(b.dump, true, func(kept *recovery.Copy) {
 		s.record("restore")

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -34,7 +35,9 @@ type company struct {
 	binary string
 	env    []string
 
-	node, coordinator, frontend string
+	node, coordinator, frontend, database string
+	// zones is a folder of further time zones, for Weir and its CLI.
+	zones string
 }
 
 func openCompany(t *testing.T) *company {
@@ -52,14 +55,16 @@ func openCompany(t *testing.T) *company {
 
 func (c *company) startWeir(ca *testenv.CA) {
 	t := c.t
-	database := testenv.Postgres(t)
+	c.database = testenv.Postgres(t)
+	c.zones = t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(c.zones, "Test"), 0o700))
 	redis := testenv.Redis(t)
 	c.binary = filepath.Join(guide.Build(t, "cmd/weir"), "weir")
 	cert, key := ca.Issue(t, time.Now().AddDate(0, 3, 0), "weir.internal")
 
 	group := testenv.Group(t)
-	serve, err := group.Start(harness.Program{Name: "weir", Dir: group.Dir, Args: []string{
-		c.binary, "serve", "--postgres", database, "--redis", redis.Addr, "--snapshot", "snapshot.json", "--store-deadline", "5s",
+	serve, err := group.Start(harness.Program{Name: "weir", Dir: group.Dir, Env: append(os.Environ(), "ZONEINFO="+c.zones), Args: []string{
+		c.binary, "serve", "--postgres", c.database, "--redis", redis.Addr, "--snapshot", "snapshot.json", "--store-deadline", "5s",
 		"--auth", "required", "--tls-cert", cert, "--tls-key", key, "--tls-ca", ca.File,
 		"--listen", c.node, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t),
 		"--coordinator-listen", c.coordinator, "--coordinator-gossip", testenv.Address(t),
@@ -70,6 +75,7 @@ func (c *company) startWeir(ca *testenv.CA) {
 	log, err := serve.Log()
 	require.NoError(t, err)
 	c.env = []string{"WEIR_SERVER=https://" + c.coordinator, "WEIR_TLS_CA=" + ca.File, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+	c.env = append(c.env, "ZONEINFO="+c.zones)
 }
 
 // newToken returns a token that the node knows.

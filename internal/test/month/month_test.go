@@ -57,6 +57,9 @@ func TestACompanysMonthIsBilledAsServed(t *testing.T) {
 	c.compareBills(anna, bolt, cirrus)
 	c.awaitSums("spend", map[string]int64{"cirrus Ltd": 10 * streamed})
 	c.guess()
+
+	t.Log("a month ends among upgrades and mistakes")
+	c.crossAPeriodsEnd()
 }
 
 func (c *company) signUp(id, plan string, limit int64) *customer {
