@@ -89,9 +89,9 @@ func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 	}
 	x.meant = higher(x.meant, r.least())
 
-	// Without a planned amount, a check that the mistake did not reach tells the plan.
+	// A check after the mistake counts. So does a lower one, where nothing else tells the plan.
 	latest := lowest(r.latest()).Amount
-	if r.Planned == nil && (latest.Less(included) || r.Record.Terms.At.After(x.ended.Add(raisedMargin))) {
+	if r.Record.Terms.At.After(x.ended.Add(raisedMargin)) || (r.Planned == nil && latest.Less(included)) {
 		x.meant = higher(x.meant, latest)
 	}
 	return x, found && x.meant.Less(included), err

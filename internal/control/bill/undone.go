@@ -88,7 +88,7 @@ func (u undoneRaise) explains(r *Row, lasting []pastLimit) bool {
 	}
 
 	// A hard quota beside the soft one bounds what a check includes.
-	bounded := slices.ContainsFunc(r.latest(), func(p quota.Plan) bool { return p.Amount == included })
+	bounded := slices.ContainsFunc(r.latest(), func(p quota.Plan) bool { return p.Policy != u.Policy && p.Amount == included })
 	return included == u.Amount || (included.Less(u.Amount) && bounded)
 }
 

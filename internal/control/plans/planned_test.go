@@ -143,6 +143,23 @@ func TestAPlainCorrectionBillsNoDowngradeThatFollowsATypo(t *testing.T) {
 	})
 }
 
+func TestAnOverrideAfterATypoIsOnlyToReview(t *testing.T) {
+	for limit, pause := range map[int64]time.Duration{5000: 0, 10_000: time.Hour} {
+		monthly(t, func(t *testing.T, c *company) {
+			for _, limit := range []int64{10_000, 1000} {
+				time.Sleep(time.Hour)
+				c.apply("payg", limit)
+			}
+
+			time.Sleep(pause)
+			c.override("payg", "acme", limit)
+			c.use("payg", 3000, "acme")
+			c.removeOverride("payg", "acme")
+			assert.Equal(t, []string{fmt.Sprintf("0 over %d, planned 1000, to review", limit)}, c.bills())
+		})
+	}
+}
+
 func TestNoAmountDependsOnTheAuditLog(t *testing.T) {
 	pool := openPool(t)
 	c := newCompany(t, control.InPostgres(pool), "customer", "lifetime")
