@@ -26,8 +26,8 @@ func (s *Store) PastQuotas(ctx context.Context, visit func(Revision, []quota.Pol
 	})
 }
 
-// IndexAt returns the policies of a recent time, with the overrides of quotas that were in force and
-// have not been changed since. It has no calendars. It is for Weir's own use.
+// IndexAt returns the policies of a recent time, with the overrides of quotas that were in force
+// and have not been changed since. It has no calendars. It is for Weir's own use.
 func (s *Store) IndexAt(ctx context.Context, at time.Time) (*quota.Index, error) {
 	set, err := s.setAt(ctx, at)
 	if err != nil {

@@ -138,9 +138,9 @@ type Summary struct {
 	Regions map[string]int64 `json:"regions"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `json:"final"`
-	// Included is the higher of the plan's amount and those of the period's admitted checks, or what
-	// an admin has set; nil if that is unlimited.
-	// Overage is the usage beyond it, Granted and Waived.
+	// Included is the higher of the plan's amount and those of the period's admitted checks, or
+	// what an admin has set; nil if that is unlimited. Overage is the usage beyond it, Granted and
+	// Waived.
 	Included *int64 `json:"included"`
 }
 

@@ -102,7 +102,7 @@ type Query struct {
 	Order Order
 	After *Cursor
 	Limit int
-	// NamesOnly lets a store leave out all but the Key, Meter, Customer and Period of each Account.
-	// It is for Weir's own use.
+	// NamesOnly lets a store leave out all but the Key, Meter, Customer and Period of each
+	// Account. It is for Weir's own use.
 	NamesOnly bool
 }

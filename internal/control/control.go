@@ -69,7 +69,8 @@ type Stores struct {
 	roster fleet.Roster
 }
 
-// protectedUsage lets overrides find the usage of a calendar that a restore has lost, and close periods.
+// protectedUsage lets overrides find the usage of a calendar that a restore has lost, and close
+// periods.
 type protectedUsage struct {
 	policystore.Usage
 	calendar.UseReader

@@ -48,7 +48,8 @@ type Ledger interface {
 
 // Directory knows the customers' plans.
 type Directory interface {
-	// OwnersAt returns the customer of each account, or nil, with the changes that are due at a time.
+	// OwnersAt returns the customer of each account, or nil, with the changes that are due at a
+	// time.
 	OwnersAt(ctx context.Context, set quota.Set, accounts []*quota.Account, at time.Time) ([]*directory.Customer, error)
 	Matcher(ctx context.Context, set quota.Set) (Matcher, error)
 }

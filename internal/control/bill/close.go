@@ -26,8 +26,9 @@ type Progress interface {
 	Advance(ctx context.Context, to time.Time) error
 }
 
-// awaitsClosing reports whether the planned amount of an ended period is still to be stored. A final
-// row may have been invoiced, as after a rollback to a release without that amount, so it stays.
+// awaitsClosing reports whether the planned amount of an ended period is still to be stored. A
+// final row may have been invoiced, as after a rollback to a release without that amount, so it
+// stays.
 func (r *Row) awaitsClosing(closedUntil, now time.Time) bool {
 	return r.Planned == nil && r.Ended(now) && !r.Account.End.Before(closedUntil) && !r.Final(now)
 }
@@ -78,7 +79,8 @@ func (b *Book) closeSelected(ctx context.Context, s Selection, before time.Time)
 	return b.ledger.Walk(ctx, s, func(rows []*Row) error { return p.close(ctx, rows) })
 }
 
-// closing narrows a selection to the periods that may await closing. Without any, the planner is nil.
+// closing narrows a selection to the periods that may await closing. Without any, the planner is
+// nil.
 func (b *Book) closing(ctx context.Context, s Selection, before time.Time) (_ *Planner, _ Selection, err error) {
 	if b.progress == nil {
 		return nil, s, nil
@@ -147,8 +149,8 @@ func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stor
 	})
 }
 
-// PlannedIfLate returns the planned amount for a new row, or nil. If its period has ended, no change
-// since then could close it, so only its latest check still tells the plan.
+// PlannedIfLate returns the planned amount for a new row, or nil. If its period has ended, no
+// change since then could close it, so only its latest check still tells the plan.
 func (b *Book) PlannedIfLate(r *Row) *Planned {
 	if b.directory == nil || !r.Ended(time.Now()) {
 		return nil

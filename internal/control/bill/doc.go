@@ -4,22 +4,23 @@
 //	overage  = used - included - top-ups - waived usage, or 0
 //	included = the higher of planned and checked
 //
-// Used is what the nodes have counted, and the earlier usage that somebody has entered for the time
-// before Weir (earlier.go).
+// Used is what the nodes have counted, and the earlier usage that somebody has entered for the
+// time before Weir (earlier.go).
 //
-// Planned is the amount of the customer's plan, with their overrides: now, or at the last moment of
-// a period that has ended. It does not depend on when they call. Each read works it out (limits.go,
-// planner.go), until the row is closed: a job stores it soon after the period's end, and so does a
-// change of the customer or an override that comes first (close.go). Revisions keep the policies.
-// A row has none if its period ended before a coordinator with this rule ran.
+// Planned is the amount of the customer's plan, with their overrides: now, or at the last moment
+// of a period that has ended. It does not depend on when they call. Each read works it out
+// (limits.go, planner.go), until the row is closed: a job stores it soon after the period's end,
+// and so does a change of the customer or an override that comes first (close.go). Revisions keep
+// the policies. A row has none if its period ended before a coordinator with this rule ran.
 //
-// Checked is the highest amount under which a check was admitted. Nodes keep it in the record, where
-// it can only grow. So a customer keeps a larger plan that they have used, but also a typo.
+// Checked is the highest amount under which a check was admitted. Nodes keep it in the record,
+// where it can only grow. So a customer keeps a larger plan that they have used, but also a typo.
 //
 // Weir cannot tell those two apart. A row whose checked amount lowers its overage is therefore to
 // review, and an admin may set its amount (include.go). That replaces both amounts, until the plan
-// changes or a check runs under another. Only for two causes is the mistake certain, so that exports
-// warn: a raise that was taken back, and a downgrade that a restore had lost (mistakes.go).
+// changes or a check runs under another. Only for two causes is the mistake certain, so that
+// exports warn: a raise that was taken back, and a downgrade that a restore had lost
+// (mistakes.go).
 //
 // The rules in row.go and undone.go read nothing. A Book applies them to the rows of a Ledger,
 // which package usage provides.

@@ -131,7 +131,8 @@ func (b *Book) publishEarlier(ctx context.Context, r *report.EarlierUsage, row *
 		return nil, fmt.Errorf("the usage is stored but not yet in force; repeat the call: %w", err)
 	}
 
-	// A handover makes the regions sync. Until then, the usage counts against each one's allowance.
+	// A handover makes the regions sync. Until then, the usage counts against each one's
+	// allowance.
 	pending = b.ledger.Send(ctx, quota.Usage{Account: row.Account, Record: row.Record, Handover: true})
 	if r.Used < previous {
 		flood.Outwait(ctx)

@@ -18,7 +18,8 @@ const (
 	refreshedRows = 100
 )
 
-// Reading completes the rows of an export, and collects its warnings. It is not safe for concurrent use.
+// Reading completes the rows of an export, and collects its warnings. It is not safe for
+// concurrent use.
 type Reading struct {
 	planner  *Planner
 	mistakes *mistakes

@@ -11,7 +11,8 @@ import (
 // The history decides, so a corrected policy file counts like weir policy rollback.
 const undoTime = 31 * 24 * time.Hour
 
-// pastLimit is an amount that a policy or its override allowed for a time. until is zero while it lasts.
+// pastLimit is an amount that a policy or its override allowed for a time. until is zero while it
+// lasts.
 type pastLimit struct {
 	quota.Plan
 	from, until time.Time

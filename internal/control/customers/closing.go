@@ -8,7 +8,8 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
-// closePeriods stores the planned amounts of a customer's ended periods, which a change would lose.
+// closePeriods stores the planned amounts of a customer's ended periods, which a change would
+// lose.
 func (s *Store) closePeriods(ctx context.Context, id string, keys []directory.Key) error {
 	return s.ledger.Bills().CloseFound(ctx, func() ([]*bill.Row, error) { return s.billRows(ctx, id, keys) })
 }

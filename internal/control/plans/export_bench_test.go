@@ -20,8 +20,8 @@ import (
 	"github.com/weirhq/weir/usage"
 )
 
-// BenchmarkExport exports the rows of 100,000 customers of the directory from PostgreSQL. This file
-// also compiles in release 0.9.0, for a comparison.
+// BenchmarkExport exports the rows of 100,000 customers of the directory from PostgreSQL. This
+// file also compiles in release 0.9.0, for a comparison.
 func BenchmarkExport(b *testing.B) {
 	ctx := b.Context()
 	url := testenv.Postgres(b)

@@ -1,8 +1,8 @@
 // Package plans shows usage under the limits in force.
 //
 // The ledger knows only the limits of each row's latest check. After an override, an upgrade or an
-// edit, the next check will meet others. Lists show those, and the review of a change compares them.
-// Package bill works them out, and decides what each row includes.
+// edit, the next check will meet others. Lists show those, and the review of a change compares
+// them. Package bill works them out, and decides what each row includes.
 package plans
 
 import "github.com/weirhq/weir/usage"

@@ -49,7 +49,8 @@ func (e *Editor) reviewed(ctx context.Context, c policystore.Change, store func(
 	return done, nil
 }
 
-// watchOverage precedes a change of an override. warnings then says how much overage it has erased.
+// watchOverage precedes a change of an override. warnings then says how much overage it has
+// erased.
 func (e *Editor) watchOverage(ctx context.Context, p *quota.Policy, key []string) (warnings func() []string) {
 	if p == nil || !p.Soft || len(p.Key) != len(key) {
 		return func() []string { return nil }

@@ -32,8 +32,8 @@ type SharedOutbox interface {
 	EventPending(ctx context.Context, id string) (bool, error)
 }
 
-// PeriodCloser is a policystore.Usage that stores what a subject's ended periods include, before an
-// override changes.
+// PeriodCloser is a policystore.Usage that stores what a subject's ended periods include, before
+// an override changes.
 type PeriodCloser interface {
 	CloseSubject(ctx context.Context, meter string, customer []string) error
 }

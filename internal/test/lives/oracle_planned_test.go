@@ -19,8 +19,8 @@ type agreement struct {
 	lost bool
 }
 
-// lastCall returns what a further check would include. A customer who is not in the directory would
-// name the plan of their latest one.
+// lastCall returns what a further check would include. A customer who is not in the directory
+// would name the plan of their latest one.
 func (g *agreement) lastCall(a *account, latest terms) int64 {
 	if a.meter != callsMeter {
 		return g.term(a.tenant, latest[0].id, g.at).limit
@@ -48,11 +48,12 @@ func (o *oracle) endPeriods(plans map[string]string, lost bool, now time.Time) {
 	}
 }
 
-// lateReport is how long a period's first usage can take to arrive, with an outage of the coordinator.
+// lateReport is how long a period's first usage can take to arrive, with an outage of the
+// coordinator.
 const lateReport = 3 * time.Minute
 
-// plannedAmounts returns the one that an account must have. There are more if Weir can have heard of
-// its checks only after the period's end, when nothing but a check tells the plan.
+// plannedAmounts returns the one that an account must have. There are more if Weir can have heard
+// of its checks only after the period's end, when nothing but a check tells the plan.
 func (o *oracle) plannedAmounts(a *account, latest terms, plans map[string]string, now time.Time) []int64 {
 	if a.atEnd == nil {
 		return []int64{o.agreement(plans, now).lastCall(a, latest)}

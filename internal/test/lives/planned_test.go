@@ -41,7 +41,8 @@ func (l *life) closePeriods() {
 	}
 }
 
-// closePeriodsUntil runs that job after the end of each period, until the returned function is called.
+// closePeriodsUntil runs that job after the end of each period, until the returned function is
+// called.
 func (l *life) closePeriodsUntil(t time.Time) (stop func()) {
 	var timers []*time.Timer
 	for _, a := range l.oracle.accounts {
@@ -56,8 +57,8 @@ func (l *life) closePeriodsUntil(t time.Time) (stop func()) {
 	}
 }
 
-// backUp returns a position in the usage for a restore. The restores of the lives leave the progress
-// of closing as it is, so no period may await that.
+// backUp returns a position in the usage for a restore. The restores of the lives leave the
+// progress of closing as it is, so no period may await that.
 func (l *life) backUp() (position int) {
 	l.must(l.ledger().Bills().CloseAll(l.t.Context()))
 	return l.cluster.usageRows.position()

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// closing is a meter whose month ends during the test. Each of its plans and customers has its name
-// as a prefix.
+// closing is a meter whose month ends during the test. Each of its plans and customers has its
+// name as a prefix.
 type closing struct {
 	*company
 	meter string

@@ -21,7 +21,8 @@ var _ bill.Progress = Progress{}
 // New returns one over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) Progress { return Progress{pool} }
 
-// ClosedUntil implements bill.Progress. Its insert fails during a restore, which adds the key last.
+// ClosedUntil implements bill.Progress. Its insert fails during a restore, which adds the key
+// last.
 func (p Progress) ClosedUntil(ctx context.Context, now time.Time) (until time.Time, err error) {
 	err = p.pool.QueryRow(ctx, `SELECT closed_until FROM usage_closing`).Scan(&until)
 	if errors.Is(err, pgx.ErrNoRows) {
