@@ -300,7 +300,7 @@ func (s shop) showsBalance(t *testing.T) {
 		require.NoError(c, err)
 		require.Len(c, billed.GetEntries(), 1, "reading an unused quota makes no row")
 		assert.Equal(c, "flat", billed.GetEntries()[0].GetPolicy(), "lists show the plan in force")
-		assert.NotNil(c, billed.GetEntries()[0].Included, "only a check changes what the bill includes")
+		assert.Nil(c, billed.GetEntries()[0].Included, "the bill includes the unlimited plan without a further check")
 		assert.EqualValues(c, 30, billed.GetEntries()[0].GetUsed())
 	})
 

@@ -44,9 +44,10 @@ func (pg *usageReviewPage) show(ctx context.Context, w http.ResponseWriter, r *r
 	}
 	v.Meters = slices.Sorted(maps.Keys(meters))
 
-	status := http.StatusOK
-	if err := pg.read(ctx, policies, &v); err != nil {
-		status, v.Problem = explain(err)
+	status, problem := explain(pg.read(ctx, policies, &v))
+	v.Problem = problem
+	if status == http.StatusServiceUnavailable { // as on other pages, an outage is only shown
+		status = http.StatusOK
 	}
 	pg.layout.render(w, r, page{template: "usage-review", status: status, Title: "Bills to review", Section: "Customers", View: v})
 	return nil
