@@ -64,7 +64,7 @@ func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChe
 	_ = s.client.Do(ctx, calls...) // each call has its own error
 
 	all := make([][]quota.Result, len(groups))
-	results := make([]quota.Result, 0, len(groups))
+	results := make([]quota.Result, 0, countEntries(groups))
 	var failures quota.GroupErrors
 	for i, c := range calls {
 		own, checks = checks.cut(len(groups[i]))
@@ -89,6 +89,13 @@ func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChe
 		return all, failures
 	}
 	return all, nil
+}
+
+func countEntries(groups [][]quota.Entry) (count int) {
+	for _, entries := range groups {
+		count += len(entries)
+	}
+	return count
 }
 
 // lateResults returns a function that waits for the reply to a call that has timed out.
