@@ -254,6 +254,7 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 		case marker != nil && l.isRepeat(ctx, k, charges, marker):
 			l.charger.undo(ctx, charges, repeated)
 			return repeated
+		case l.charger.returnToLease(charges):
 		case anyIn(charges, denied):
 			l.charger.undo(ctx, charges, rejected)
 			denyWithOverflows(charges)

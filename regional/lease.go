@@ -61,3 +61,17 @@ func (k *check) needsScriptIn(slot string) bool {
 		return c.route == viaStore && c.state == pending && quota.Slot(c.entry.Key) == slot
 	})
 }
+
+// returnToLease requeues a bucket that the store has denied while this node's lease holds its cost.
+// A lease keeps its tokens a little longer than its limit is busy.
+func (ch *charger) returnToLease(charges []*charge) (found bool) {
+	for _, c := range charges {
+		missedLease := c.state == denied && c.route == viaStore && c.source != ByFailure && c.entry.Cost > 0
+		if missedLease && ch.tokens.LeaseHolds(c.entry.Key, c.entry.Cost) {
+			c.route = viaLease
+			c.requeue()
+			return true
+		}
+	}
+	return false
+}

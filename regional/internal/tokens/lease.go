@@ -80,6 +80,17 @@ func (k *Bank) leaseIsReady(key string, cost float64) bool {
 	return p.dry || p.tokens >= cost-epsilon
 }
 
+// LeaseHolds reports whether a bucket's lease has the tokens for a cost. It does not wait.
+func (k *Bank) LeaseHolds(key string, cost float64) bool {
+	held, _ := k.leases.Load(key)
+	p, ok := held.(*lease)
+	if !ok || !p.mu.TryLock() {
+		return false
+	}
+	defer p.mu.Unlock()
+	return p.tokens >= cost-epsilon
+}
+
 func (k *Bank) spendLease(ctx context.Context, bucket Bucket, cost float64) (quota.Result, error) {
 	p := k.lockLease(bucket.Key)
 	defer p.mu.Unlock()
