@@ -45,7 +45,8 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 
 	var used kinds
 	for i := range entries {
-		switch e, c := &entries[i], checks.of(i); {
+		e := &entries[i]
+		switch c := checks.of(i); {
 		case c != nil:
 			used |= partKinds
 			args = append(args, "follow", argument(e.Capacity), argument(e.Cost))

@@ -192,7 +192,8 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	x.mu.RUnlock()
 	var own Calendar
 	if o := stored.current(); o != nil {
-		l.Numbers, own = o.inForce, o.Numbers.calendar()
+		l.Numbers = o.inForce
+		own = o.Numbers.calendar()
 	}
 	if l.Numbers.Unlimited && p.Algorithm != Quota {
 		l.Key = string(key)

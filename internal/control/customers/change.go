@@ -194,7 +194,8 @@ func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(o
 		if w = (Write{Record: old, Old: old.Customer}); err != nil || same(old.Customer, c) {
 			return intended, err
 		}
-		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), start, calendar.Earliest())
+		w.Customer = c
+		w.Schedule = reschedule(old.Schedule, calendarOf(c), start, calendar.Earliest())
 		w.noteRevocations()
 		if err := cmp.Or(s.admit(tx), s.admitTerms(&w)); err != nil {
 			return nil, err
