@@ -110,41 +110,18 @@ func (p *Planner) close(ctx context.Context, rows []*Row) error {
 	if _, err := p.Plan(ctx, rows); err != nil {
 		return err
 	}
-	return p.book.storePlanned(ctx, rows, func(stored, _ *Planned) bool { return stored == nil })
+	return p.book.storePlanned(ctx, rows, func(stored *Planned) bool { return stored == nil })
 }
 
-// Replan lowers the amounts that were stored for some rows after a time to those of their present
-// plans. A restored database closes periods before it has its lost downgrades back.
-func (b *Book) Replan(ctx context.Context, rows []*Row, storedAfter time.Time) error {
-	rows = slices.DeleteFunc(rows, func(r *Row) bool { return r.Planned == nil || !r.Planned.At.After(storedAfter) })
-	if len(rows) == 0 {
-		return nil
-	}
-	limits, err := b.InForce(ctx)
-	if err != nil {
-		return err
-	}
-	offers, err := limits.Offers(ctx, rows)
-	if err != nil {
-		return err
-	}
-
-	for i, r := range rows {
-		r.Planned = &offers[i].Planned
-	}
-	return b.storePlanned(ctx, rows, func(stored, next *Planned) bool { return stored != nil && next.Less(stored.Amount) })
-}
-
-func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stored, next *Planned) bool) error {
+func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stored *Planned) bool) error {
 	byKey := make(map[string]*Planned, len(rows))
 	for _, r := range rows {
 		byKey[r.Account.Key] = r.Planned
 	}
 
 	return b.ledger.Update(ctx, keysOf(rows), func(stored *Row) bool {
-		next := byKey[stored.Account.Key]
-		changed := replaces(stored.Planned, next)
-		stored.Planned = next
+		changed := replaces(stored.Planned)
+		stored.Planned = byKey[stored.Account.Key]
 		return changed
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -83,15 +84,23 @@ func QuotasByMeter(set quota.Set) map[string][]*quota.Policy {
 
 // Offers returns that of each row.
 func (l *Limits) Offers(ctx context.Context, rows []*Row) ([]Offer, error) {
+	owners, err := l.owners(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	return l.offersTo(ctx, rows, owners)
+}
+
+// owners returns the customer of each row, or nil.
+func (l *Limits) owners(ctx context.Context, rows []*Row) ([]*directory.Customer, error) {
 	accounts := make([]*quota.Account, len(rows))
 	for i, r := range rows {
 		accounts[i] = &r.Account
 	}
-	owners, err := l.directory.OwnersAt(ctx, l.index.Set(), accounts, l.at)
-	if err != nil {
-		return nil, err
-	}
+	return l.directory.OwnersAt(ctx, l.index.Set(), accounts, l.at)
+}
 
+func (l *Limits) offersTo(ctx context.Context, rows []*Row, owners []*directory.Customer) (_ []Offer, err error) {
 	now := time.Now().UTC()
 	offers := make([]Offer, len(rows))
 	for i, owner := range owners {

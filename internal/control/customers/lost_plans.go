@@ -34,8 +34,6 @@ type lostPlans struct {
 	// since is when the directory was last right.
 	since      time.Time
 	downgrades []*downgrade
-	// downgraded has the API keys of their customers, by id.
-	downgraded map[string][]directory.Key
 	// named are the customers with a raised amount, and unread counts the downgrades beyond MaxLostChanges.
 	named  map[string]bool
 	unread int
@@ -54,7 +52,7 @@ type downgrade struct {
 
 func (s *Store) newLostPlans(ctx context.Context, rules *rules, since time.Time) (*lostPlans, error) {
 	index, err := s.policies.Index(ctx)
-	return &lostPlans{store: s, rules: rules, index: index, since: since, named: map[string]bool{}, downgraded: map[string][]directory.Key{}}, err
+	return &lostPlans{store: s, rules: rules, index: index, since: since, named: map[string]bool{}}, err
 }
 
 // add notes the downgrades among the writes that make lost changes again.
@@ -73,7 +71,6 @@ func (l *lostPlans) add(writes []Write) {
 				case len(l.downgrades) == MaxLostChanges:
 					l.unread++
 				default:
-					l.downgraded[c.ID] = c.Keys
 					l.downgrades = append(l.downgrades, &downgrade{customer: c.ID, quota: p, key: key, included: after.Limit})
 				}
 			}
@@ -148,21 +145,7 @@ func (l *lostPlans) after(ctx context.Context, by Author) error {
 	if err == nil && len(entries) > 0 {
 		err = l.store.change(ctx, by, func(Tx) ([]policystore.AuditEntry, error) { return entries, nil })
 	}
-	return cmp.Or(err, l.replan(ctx))
-}
-
-// replan corrects the periods that the restored database has closed with the former plans.
-func (l *lostPlans) replan(ctx context.Context) error {
-	for id, keys := range l.downgraded {
-		rows, err := l.store.billRows(ctx, id, keys)
-		if err != nil {
-			return err
-		}
-		if err := l.store.ledger.Bills().Replan(ctx, rows, l.since); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // read returns audit entries for the records that include more than their plan, if isRaised blames the restore.

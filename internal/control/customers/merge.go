@@ -115,6 +115,11 @@ func (t *Trace) wantsCustomer() bool {
 	return t.Created || len(slices.Concat(t.Fields, t.Attributes, t.Caps, t.Cancelled))+len(t.Scheduled)+len(t.Given)+len(t.Added) > 0
 }
 
+// changesAttributes reports whether a change can have given the customer another plan.
+func (t *Trace) changesAttributes() bool {
+	return t.Created || t.Deleted || len(t.Attributes)+len(t.Cancelled)+len(t.Scheduled) > 0
+}
+
 func (r *replay) setValues(t *Trace, from *directory.Customer) {
 	c := r.Customer
 	for _, f := range directory.Fields {

@@ -2,15 +2,18 @@ package customers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -118,7 +121,7 @@ func (s *Store) Reapply(ctx context.Context, earlier Earlier, by Author) (Lost, 
 		r.lost.Warnings = []string{"cannot tell whether checks ran under a larger plan while the changes were made; before you invoice, " +
 			"compare included in the export with the plans of the changed customers: " + err.Error()}
 	}
-	r.lost.Warnings = append(r.lost.Warnings, plans.warnings()...)
+	r.lost.Warnings = slices.Concat(r.lost.Warnings, plans.warnings(), r.replan(ctx, earlier.Time))
 	for _, who := range deleted {
 		if _, err := s.removeOverrides(ctx, r.rules, who, by); err != nil {
 			return Lost{}, fmt.Errorf("the customers are changed, but deleted ones may still have overrides; see weir override list: %w", err)
@@ -134,10 +137,14 @@ type reapplier struct {
 	pages iter.Seq2[[]directory.Record, error]
 	later laterChanges
 	lost  Lost
+	// changed has up to MaxLostChanges customers whose attributes differ, by id. unplanned counts
+	// the others.
+	changed   map[string]bill.LostChange
+	unplanned int
 }
 
 func (s *Store) newReapplier(ctx context.Context, earlier Earlier) (r *reapplier, err error) {
-	r = &reapplier{store: s, pages: earlier.Pages}
+	r = &reapplier{store: s, pages: earlier.Pages, changed: map[string]bill.LostChange{}}
 	if r.rules, err = s.rules(ctx); err != nil {
 		return nil, err
 	}
@@ -200,6 +207,7 @@ func (r *reapplier) batch(ctx context.Context, stored RecordReader, page []direc
 		old := records[kept.ID]
 		merged, revoked := r.later.merge(old, kept)
 		w := Write{Record: merged, Old: old.Customer, Revoked: revoked}
+		r.noteChange(&w, kept.Customer)
 		differences, err := r.differences(&w, old.Schedule)
 		if err != nil {
 			return err
@@ -218,6 +226,42 @@ func (r *reapplier) batch(ctx context.Context, stored RecordReader, page []direc
 		return nil
 	}
 	return write(writes)
+}
+
+// noteChange prefers the kept customer to the merged one, whose due changes have lost their time.
+func (r *reapplier) noteChange(w *Write, kept *directory.Customer) {
+	c := bill.LostChange{Restored: w.Old, Kept: kept}
+	if slices.ContainsFunc(r.later.byID[w.ID], (*Trace).changesAttributes) {
+		c.Kept = w.Customer
+		c.Undated = true
+	}
+
+	old := cmp.Or(w.Old, &directory.Customer{})
+	switch {
+	case c.Kept == nil:
+	case maps.Equal(old.Attributes, c.Kept.Attributes) && maps.EqualFunc(old.Pending, c.Kept.Pending, directory.Pending.Equal):
+	case len(r.changed) == MaxLostChanges:
+		r.unplanned++
+	default:
+		r.changed[w.ID] = c
+	}
+}
+
+// replan corrects the periods that were closed without the lost changes, and returns warnings.
+func (r *reapplier) replan(ctx context.Context, last time.Time) []string {
+	const remedy = "if a period has ended since the backup, compare planned in the JSON export with the plans of the changed customers"
+
+	// A repeated apply would find no change, so this does not end with the caller.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ImportTime)
+	defer cancel()
+	warnings, err := r.store.ledger.Bills().Replan(ctx, r.changed, last)
+	if err != nil {
+		warnings = append(warnings, fmt.Sprintf("cannot correct the planned amounts; %s: %v", remedy, err))
+	}
+	if r.unplanned > 0 {
+		warnings = append(warnings, fmt.Sprintf("the planned amounts of %d changed customers were not checked; %s", r.unplanned, remedy))
+	}
+	return warnings
 }
 
 // lostRevocations lists the revoked keys of which the database knows nothing, so that an import would bring them back.

@@ -13,6 +13,7 @@ import (
 	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/recovery"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -51,6 +52,24 @@ func TestALostDowngradeDoesNotCloseAPeriod(t *testing.T) {
 		})
 		overage, _ := l.invoice()
 		assert.EqualValues(t, 49_000, overage)
+	})
+}
+
+func TestALostDowngradeAtPeriodEndLeavesThatPeriod(t *testing.T) {
+	unjudgedExample(t, func(t *testing.T, l *life) {
+		l.list("acme", "payg")
+		l.check(acme("payg", 50_000, "us"))
+		l.list("acme", "business")
+		d := l.dump()
+		l.schedule("acme", "payg", directory.When{PeriodEnd: true})
+		l.waitUntil(date(2027, time.February, 1).Add(-10 * time.Minute))
+		l.restoreDump(d, false, func(kept *recovery.Copy) {
+			time.Sleep(15 * time.Minute)
+			l.closePeriods()
+			l.applyCopy(kept)
+		})
+		overage, _ := l.invoice()
+		assert.Zero(t, overage)
 	})
 }
 

@@ -1,0 +1,68 @@
+package plans_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/control/customers"
+	"github.com/weirhq/weir/internal/model/directory"
+)
+
+// reapply is weir restore apply with a copy of acme, whose last change was at a time. It returns
+// the warnings.
+func (c *company) reapply(last time.Time, plan string, pending map[string]directory.Pending) string {
+	kept := &directory.Customer{ID: "acme", Attributes: map[string]string{"plan": plan}, Pending: pending}
+	lost, err := c.Customers.Reapply(c.t.Context(), customers.Earlier{
+		Time: last,
+		Pages: func(yield func([]directory.Record, error) bool) {
+			yield([]directory.Record{{ID: "acme", Customer: kept}}, nil)
+		},
+		Later: func(context.Context) ([]*customers.Trace, error) { return nil, nil },
+	}, customers.Author{})
+	require.NoError(c.t, err)
+	return strings.Join(lost.Warnings, "\n")
+}
+
+func TestALostChangeCountsOnlyForPeriodsThatEndedAfterIt(t *testing.T) {
+	const small, large = "3000 over 1000, planned 1000", "0 over 5000, planned 5000"
+	before, after := february.Add(-time.Hour), february.Add(time.Hour)
+	atTheEnd := func(plan string) map[string]directory.Pending {
+		return map[string]directory.Pending{"plan": {Value: plan, At: february}}
+	}
+
+	for name, lost := range map[string]struct {
+		restored, kept string
+		pending        map[string]directory.Pending
+		last           time.Time
+		// override is set after the period's end.
+		override      int64
+		bill, warning string
+	}{
+		"a downgrade before the end":          {restored: "pro", kept: "payg", last: before, bill: small},
+		"a downgrade at period-end":           {restored: "pro", kept: "pro", pending: atTheEnd("payg"), last: before, bill: large},
+		"a downgrade that may follow the end": {restored: "pro", kept: "payg", last: after, bill: large, warning: "of 5000, but a lost change of customer acme gives 1000"},
+		"a downgrade and a later override":    {restored: "pro", kept: "payg", last: before, override: 10, bill: large, warning: "keeps its planned amount of 5000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			monthly(t, func(t *testing.T, c *company) {
+				c.use("payg", 4000, "acme")
+				c.subscribe("acme", lost.restored)
+				c.closeAfter(time.Until(february.Add(2 * time.Hour)))
+				if lost.override > 0 {
+					c.override("pro", "acme", lost.override)
+					c.override("payg", "acme", lost.override)
+				}
+
+				warnings := c.reapply(lost.last, lost.kept, lost.pending)
+				assert.Equal(t, []string{lost.bill}, c.bills())
+				assert.Contains(t, warnings, lost.warning)
+				assert.Equal(t, lost.warning == "", warnings == "", warnings)
+			})
+		})
+	}
+}
