@@ -72,7 +72,7 @@ func (p *replanner) replan(ctx context.Context, rows []*Row) error {
 		switch {
 		case err != nil:
 			return err
-		case !planned.Less(r.Planned.Amount):
+		case planned.Amount == r.Planned.Amount:
 		case sure:
 			r.Planned = &planned
 			corrected = append(corrected, r)
