@@ -17,7 +17,7 @@ import (
 type history struct {
 	// policies returns them by meter.
 	policies func() (map[string][]pastLimit, error)
-	// overrides returns them by customer. The audit log may be pruned, so they only supply names.
+	// overrides returns them by customer. The audit log may be pruned, so they supply no amount.
 	overrides func() (map[string][]pastLimit, error)
 }
 
@@ -121,40 +121,58 @@ func pastPolicies(ctx context.Context, store *policystore.Store, proposed []quot
 	return byMeter, store.PastQuotas(ctx, add)
 }
 
+// loggedOverride is one side of an override's audit entry.
+type loggedOverride struct {
+	Numbers  *quota.Numbers `json:"numbers"`
+	Standing *quota.Numbers `json:"standing"`
+	Expires  time.Time      `json:"expires"`
+}
+
+// loggedLimits returns the amounts that one side of an entry allowed between two times.
+func loggedLimits(policy string, side json.RawMessage, from, until time.Time) (limits []pastLimit) {
+	var o loggedOverride
+	_ = json.Unmarshal(side, &o) // a side without an override is empty
+	add := func(n *quota.Numbers) {
+		if amount, named := amountOf(n); named {
+			limits = append(limits, pastLimit{Plan: quota.Plan{Policy: policy, Amount: amount}, from: from, until: until})
+		}
+	}
+
+	add(o.Standing)
+	if !o.Expires.IsZero() && (until.IsZero() || o.Expires.Before(until)) {
+		until = o.Expires
+	}
+	add(o.Numbers)
+	return limits
+}
+
 // pastOverrides reads the overrides with an amount from the audit log, newest first.
 func pastOverrides(ctx context.Context, store *policystore.Store) (map[string][]pastLimit, error) {
-	byCustomer, replaced := map[string][]pastLimit{}, map[[2]string]time.Time{}
+	type subject struct{ policy, customer string }
+	byCustomer := map[string][]pastLimit{}
+	oldest := map[subject]policystore.AuditEntry{}
 	for q := (policystore.AuditQuery{Kinds: []string{policystore.AuditOverride}, Limit: paging.Max}); ; {
 		entries, more, err := store.Audit(ctx, q)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range entries {
-			if q.Before = e.Number; e.Action == "reschedule" {
+			q.Before = e.Number
+			if e.Action == "reschedule" {
 				continue
 			}
-			var after struct {
-				Numbers  *quota.Numbers `json:"numbers"`
-				Standing *quota.Numbers `json:"standing"`
-				Expires  time.Time      `json:"expires"`
-			}
-			_ = json.Unmarshal(e.After, &after) // a removal has none
-			customer := customerText(e.Key)
-			until := replaced[[2]string{e.Subject, customer}]
-			replaced[[2]string{e.Subject, customer}] = e.Time
-			add := func(n *quota.Numbers, until time.Time) {
-				if amount, named := amountOf(n); named {
-					byCustomer[customer] = append(byCustomer[customer], pastLimit{Plan: quota.Plan{Policy: e.Subject, Amount: amount}, from: e.Time, until: until})
-				}
-			}
-			add(after.Standing, until)
-			if !after.Expires.IsZero() && (until.IsZero() || after.Expires.Before(until)) {
-				until = after.Expires
-			}
-			add(after.Numbers, until)
+			s := subject{e.Subject, customerText(e.Key)}
+			byCustomer[s.customer] = append(byCustomer[s.customer], loggedLimits(s.policy, e.After, e.Time, oldest[s].Time)...)
+			oldest[s] = e
 		}
 		if !more {
-			return byCustomer, nil
+			break
 		}
 	}
+
+	// An override whose own entry is pruned still shows in that of its replacement or removal.
+	for s, e := range oldest {
+		byCustomer[s.customer] = append(byCustomer[s.customer], loggedLimits(s.policy, e.Before, time.Time{}, e.Time)...)
+	}
+	return byCustomer, nil
 }

@@ -20,6 +20,8 @@ const raisedMargin = 30 * time.Second
 // mistake says that a check ran under a limit that was certainly not meant.
 type mistake struct {
 	cause string
+	// policy is the one that was raised, if any.
+	policy string
 	// meant is what the row should include.
 	meant quota.Amount
 	ended time.Time
@@ -83,18 +85,44 @@ func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 		return x, false, nil
 	}
 
+	h, err := m.ofMeter(r.Account.Meter)
+	if err != nil {
+		return x, false, err
+	}
 	x, found = m.afterRestore(r)
 	if !found {
-		x, found, err = m.afterRollback(r)
+		x, found = h.afterRollback(r)
+	}
+	if !found {
+		return x, false, nil
 	}
 	x.meant = higher(x.meant, r.least())
 
-	// A check after the mistake counts. So does a lower one, where nothing else tells the plan.
-	latest := lowest(r.latest()).Amount
-	if r.Record.Terms.At.After(x.ended.Add(raisedMargin)) || (r.Planned == nil && latest.Less(included)) {
+	// The latest check counts, unless the mistake has reached it.
+	if r.Record.Terms.At.After(x.ended.Add(raisedMargin)) {
+		x.meant = higher(x.meant, lowest(r.latest()).Amount)
+	} else if latest := h.meantByLatest(r); latest.Less(included) {
 		x.meant = higher(x.meant, latest)
 	}
-	return x, found && x.meant.Less(included), err
+	if !x.meant.Less(included) {
+		return x, false, nil
+	}
+
+	doubted, err := m.hadMore(r, x)
+	return x, !doubted, err
+}
+
+// hadMore reports whether the audit log knows of a larger amount that the row's customer had on
+// purpose. The mistake hides whether they used it, so the row is only to review.
+func (m *mistakes) hadMore(r *Row, x mistake) (bool, error) {
+	byCustomer, err := m.history.overrides()
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return false, err
+	}
+
+	return slices.ContainsFunc(byCustomer[customerText(r.Account.Customer)], func(o pastLimit) bool {
+		return o.Policy == x.policy && x.meant.Less(o.Amount) && o.during(&r.Account)
+	}), nil
 }
 
 func (m *mistakes) afterRestore(r *Row) (mistake, bool) {
@@ -104,18 +132,29 @@ func (m *mistakes) afterRestore(r *Row) (mistake, bool) {
 	}
 
 	cause := fmt.Sprintf("customer %s had a check under a larger plan while a restore had lost their downgrade", raised.Customer)
-	return mistake{cause, quota.Amount{Limit: raised.Plan}, raised.found}, true
+	return mistake{cause: cause, meant: quota.Amount{Limit: raised.Plan}, ended: raised.found}, true
 }
 
-func (m *mistakes) afterRollback(r *Row) (mistake, bool, error) {
-	h, err := m.ofMeter(r.Account.Meter)
+func (h meterHistory) afterRollback(r *Row) (mistake, bool) {
 	i := slices.IndexFunc(h.undone, func(u undoneRaise) bool { return u.explains(r, h.lasting) })
 	if i < 0 {
-		return mistake{}, false, err
+		return mistake{}, false
 	}
 
 	raise := h.undone[i]
-	return mistake{fmt.Sprintf("a check ran under a raise of %s that is taken back", raise.Policy), raise.without(r, h.lasting), raise.until}, true, nil
+	cause := fmt.Sprintf("a check ran under a raise of %s that is taken back", raise.Policy)
+	return mistake{cause: cause, policy: raise.Policy, meant: raise.without(r, h.lasting), ended: raise.until}, true
+}
+
+// meantByLatest returns what a row's latest check would have included without the undone raises.
+func (h meterHistory) meantByLatest(r *Row) quota.Amount {
+	plans := slices.Clone(r.latest())
+	for i, plan := range plans {
+		if at := slices.IndexFunc(h.undone, func(u undoneRaise) bool { return u.Plan == plan && u.during(&r.Account) }); at >= 0 {
+			plans[i].Amount = h.undone[at].meant
+		}
+	}
+	return lowest(plans).Amount
 }
 
 func (m *mistakes) ofMeter(meter string) (meterHistory, error) {

@@ -143,6 +143,48 @@ func TestAPlainCorrectionBillsNoDowngradeThatFollowsATypo(t *testing.T) {
 	})
 }
 
+func TestAnOverrideBeforeATypoIsLeftToReview(t *testing.T) {
+	for name, test := range map[string]struct{ pruned, bill string }{
+		"the whole log":    {`false`, "0 over 100000, planned 1000, to review"},
+		"only the removal": {`number < (SELECT max(number) FROM audit WHERE kind = 'override')`, "0 over 100000, planned 1000, to review"},
+		// Nothing tells this row from that of a customer who never had an override.
+		"no trace of the override": {`true`, "39001 over 1000, planned 1000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pool := openPool(t)
+			c := newCompany(t, control.InPostgres(pool), "customer", "lifetime")
+			c.override("payg", "acme", 50_000)
+			c.use("payg", 40_000, "acme")
+			c.removeOverride("payg", "acme")
+			c.apply("payg", 100_000)
+			c.use("payg", 1, "acme")
+			c.apply("payg", 1000)
+			_, err := pool.Exec(t.Context(), `DELETE FROM audit WHERE `+test.pruned)
+			require.NoError(t, err)
+
+			c.include(bill.Correction{})
+			assert.Equal(t, []string{test.bill}, c.bills())
+		})
+	}
+}
+
+func TestAPlainCorrectionKeepsAPlanThatWasUsedDuringATypo(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		time.Sleep(time.Hour)
+		c.apply("payg", 100_000)
+		c.use("payg", 1, "acme")
+		time.Sleep(time.Hour)
+		c.subscribe("acme", "pro")
+		c.use("pro", 4000, "acme")
+		time.Sleep(time.Hour)
+		c.apply("payg", 1000)
+		c.subscribe("acme", "payg")
+
+		c.include(bill.Correction{})
+		assert.Equal(t, []string{"0 over 5000, planned 1000"}, c.bills())
+	})
+}
+
 func TestAnOverrideAfterATypoIsOnlyToReview(t *testing.T) {
 	for limit, pause := range map[int64]time.Duration{5000: 0, 10_000: time.Hour} {
 		monthly(t, func(t *testing.T, c *company) {
