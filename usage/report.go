@@ -88,9 +88,13 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 		merged[key], returned[key] = e, append(returned[key], unlisted(u, stored[key].Record)...)
 	}
 	var changed []Entry
+	planIfLate := l.bills.LatePlanner(ctx)
 	for key, e := range merged {
-		if e.Version == 0 {
-			e.Planned = l.bills.PlannedIfLate(e.Row())
+		if e.Version == 0 || e.Planned != nil {
+			e.Planned, err = planIfLate(e.Row(), e.Version == 0)
+			if err != nil {
+				return nil, err
+			}
 		}
 		if l.store.keepsTopUps && len(returned[key]) > 0 {
 			if merged[key], err = saveTopUps(ctx, l.store, returned[key], e); err != nil {

@@ -22,7 +22,9 @@ var _ optional.PeriodCloser = (*Book)(nil)
 type Progress interface {
 	// ClosedUntil returns it. The first call ever, which follows the upgrade, sets it to now.
 	ClosedUntil(ctx context.Context, now time.Time) (time.Time, error)
-	// Advance moves it, but never back.
+	// Began returns the time of that first call, which may be this one.
+	Began(ctx context.Context, now time.Time) (time.Time, error)
+	// Advance moves ClosedUntil, but never back.
 	Advance(ctx context.Context, to time.Time) error
 }
 
@@ -126,18 +128,32 @@ func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stor
 	})
 }
 
-// PlannedIfLate returns the planned amount for a new row, or nil. If its period has ended, no
-// change since then could close it, so only its latest check still tells the plan.
-func (b *Book) PlannedIfLate(r *Row) *Planned {
-	if b.directory == nil || !r.Ended(time.Now()) {
-		return nil
+// LatePlanner returns a function for one batch of reports, which gives the planned amount to store
+// with a merged row. If a row is new after its period's end, no change since then could close it,
+// so only its latest check still tells the plan. Another region may yet report a later one.
+func (b *Book) LatePlanner(ctx context.Context) func(r *Row, isNew bool) (*Planned, error) {
+	began := sync.OnceValues(func() (time.Time, error) { return b.progress.Began(ctx, time.Now()) })
+	return func(r *Row, isNew bool) (*Planned, error) {
+		late := r.Planned != nil && r.Planned.Late
+		if isNew && b.progress != nil && r.Ended(time.Now()) {
+			upgrade, err := began()
+			if err != nil {
+				return nil, err
+			}
+			late = !r.Account.End.Before(upgrade)
+		}
+
+		if !late {
+			return r.Planned, nil
+		}
+		return &Planned{Plan: lowest(r.latest()), At: time.Now().UTC(), Late: true}, nil
 	}
-	return &Planned{Plan: lowest(r.latest()), At: time.Now().UTC()}
 }
 
 // MemoryProgress is a Progress for one process.
 type MemoryProgress struct {
 	mu    sync.Mutex
+	began time.Time
 	until time.Time
 }
 
@@ -145,10 +161,23 @@ type MemoryProgress struct {
 func (m *MemoryProgress) ClosedUntil(_ context.Context, now time.Time) (time.Time, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.until.IsZero() {
+	m.begin(now)
+	return m.until, nil
+}
+
+// Began implements Progress.
+func (m *MemoryProgress) Began(_ context.Context, now time.Time) (time.Time, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.begin(now)
+	return m.began, nil
+}
+
+func (m *MemoryProgress) begin(now time.Time) {
+	if m.began.IsZero() {
+		m.began = now
 		m.until = now
 	}
-	return m.until, nil
 }
 
 // Advance implements Progress.

@@ -30,6 +30,8 @@ type Planned struct {
 	quota.Plan
 	// At is when it was worked out.
 	At time.Time `json:"at"`
+	// Late says that it follows the latest check, since the row arrived after its period's end.
+	Late bool `json:"late,omitempty"`
 }
 
 // Inclusion is an admin's amount. Only the ledger has it.

@@ -282,6 +282,20 @@ func TestUsageThatArrivesAfterItsPeriodGoesByItsCheck(t *testing.T) {
 	})
 }
 
+func TestALateRowFollowsItsLatestCheck(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		older := c.checks("payg", 2000, "acme")
+		time.Sleep(time.Hour)
+		latest := c.checks("pro", 2000, "acme")
+		c.closeAfter(time.Until(february.Add(time.Hour)))
+
+		for _, batch := range [][]quota.Usage{older, latest, older} {
+			c.report(batch)
+		}
+		assert.Equal(t, []string{"0 over 5000, planned 5000"}, c.bills())
+	})
+}
+
 // After a rollback to an older release, nothing closes periods, and changes go unnoticed.
 func TestAFinalRowGetsNoPlannedAmount(t *testing.T) {
 	monthly(t, func(t *testing.T, c *company) {

@@ -53,3 +53,16 @@ func TestPeriodsThatEndedBeforeTheUpgradeKeepTheirFigures(t *testing.T) {
 	c.include(ended)
 	assert.Equal(t, "0 over 5000", c.bills()[0])
 }
+
+func TestALateRowFromBeforeTheUpgradeGetsNoPlannedAmount(t *testing.T) {
+	c := newCompany(t, control.InPostgres(openPool(t)), "customer", "day")
+	report := func(who string, end time.Time) {
+		late := c.checks("payg", 4000, who)
+		late[0].Account.End = end
+		c.report(late)
+	}
+
+	report("a-before", time.Now().Add(-time.Minute))
+	report("b-after", time.Now())
+	assert.Equal(t, []string{"3000 over 1000", "3000 over 1000, planned 1000"}, c.bills())
+}

@@ -21,15 +21,26 @@ var _ bill.Progress = Progress{}
 // New returns one over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) Progress { return Progress{pool} }
 
-// ClosedUntil implements bill.Progress. Its insert fails during a restore, which adds the key
-// last.
-func (p Progress) ClosedUntil(ctx context.Context, now time.Time) (until time.Time, err error) {
-	err = p.pool.QueryRow(ctx, `SELECT closed_until FROM usage_closing`).Scan(&until)
+// ClosedUntil implements bill.Progress.
+func (p Progress) ClosedUntil(ctx context.Context, now time.Time) (time.Time, error) {
+	_, until, err := p.read(ctx, now)
+	return until, err
+}
+
+// Began implements bill.Progress.
+func (p Progress) Began(ctx context.Context, now time.Time) (time.Time, error) {
+	began, _, err := p.read(ctx, now)
+	return began, err
+}
+
+// read inserts the row if there is none. That fails during a restore, which adds the key last.
+func (p Progress) read(ctx context.Context, now time.Time) (began, until time.Time, err error) {
+	err = p.pool.QueryRow(ctx, `SELECT began, closed_until FROM usage_closing`).Scan(&began, &until)
 	if errors.Is(err, pgx.ErrNoRows) {
-		err = p.pool.QueryRow(ctx, `INSERT INTO usage_closing AS c (closed_until) VALUES ($1)
-			ON CONFLICT (only_row) DO UPDATE SET closed_until = c.closed_until RETURNING closed_until`, now).Scan(&until)
+		err = p.pool.QueryRow(ctx, `INSERT INTO usage_closing AS c (began, closed_until) VALUES ($1, $1)
+			ON CONFLICT (only_row) DO UPDATE SET began = c.began RETURNING began, closed_until`, now).Scan(&began, &until)
 	}
-	return until, pgtx.Translate(err)
+	return began, until, pgtx.Translate(err)
 }
 
 // Advance implements bill.Progress.
