@@ -24,7 +24,9 @@ type mistake struct {
 	policy string
 	// meant is what the row should include.
 	meant quota.Amount
-	ended time.Time
+	// logged is the amount of a lost downgrade, as the audit log has it.
+	logged quota.Amount
+	ended  time.Time
 }
 
 // mistakes finds the rows that a raise has reached that was then taken back, or a plan that a
@@ -115,6 +117,10 @@ func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 // hadMore reports whether the audit log knows of a larger amount that the row's customer had on
 // purpose. The mistake hides whether they used it, so the row is only to review.
 func (m *mistakes) hadMore(r *Row, x mistake) (bool, error) {
+	if x.meant.Less(x.logged) {
+		return true, nil
+	}
+
 	byCustomer, err := m.history.overrides()
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return false, err
@@ -132,7 +138,11 @@ func (m *mistakes) afterRestore(r *Row) (mistake, bool) {
 	}
 
 	cause := fmt.Sprintf("customer %s had a check under a larger plan while a restore had lost their downgrade", raised.Customer)
-	return mistake{cause: cause, meant: quota.Amount{Limit: raised.Plan}, ended: raised.found}, true
+	x := mistake{cause: cause, ended: raised.found, logged: quota.Amount{Limit: raised.Plan}}
+	if r.Planned == nil { // nothing else tells the plan
+		x.meant = x.logged
+	}
+	return x, true
 }
 
 func (h meterHistory) afterRollback(r *Row) (mistake, bool) {

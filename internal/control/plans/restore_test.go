@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/model/directory"
 )
@@ -67,6 +68,32 @@ func TestALostChangeCountsOnlyForPeriodsThatEndedAfterIt(t *testing.T) {
 				assert.Equal(t, []string{lost.bill}, c.bills())
 				assert.Contains(t, warnings, lost.warning)
 				assert.Equal(t, lost.warning == "", warnings == "", warnings)
+			})
+		})
+	}
+}
+
+func TestALostDowngradeIsCorrectedByThePlannedAmountAlone(t *testing.T) {
+	for name, test := range map[string]struct {
+		// limit is that of the smaller plan after weir restore apply, which has logged 1000.
+		limit int64
+		bill  string
+	}{
+		"the logged plan":   {1000, "3000 over 1000, planned 1000"},
+		"a later raise":     {2000, "2000 over 2000, planned 2000"},
+		"a later downgrade": {500, "0 over 5000, planned 500, to review"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			monthly(t, func(t *testing.T, c *company) {
+				c.subscribe("acme", "pro")
+				last := time.Now()
+				time.Sleep(time.Hour)
+				c.use("pro", 4000, "acme")
+				require.Contains(t, c.reapply(last, "payg", nil), "larger plan")
+
+				c.apply("payg", test.limit)
+				c.include(bill.Correction{})
+				assert.Equal(t, []string{test.bill}, c.bills())
 			})
 		})
 	}
