@@ -134,17 +134,16 @@ func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stor
 func (b *Book) LatePlanner(ctx context.Context) func(r *Row, isNew bool) (*Planned, error) {
 	began := sync.OnceValues(func() (time.Time, error) { return b.progress.Began(ctx, time.Now()) })
 	return func(r *Row, isNew bool) (*Planned, error) {
-		late := r.Planned != nil && r.Planned.Late
-		if isNew && b.progress != nil && r.Ended(time.Now()) {
-			upgrade, err := began()
-			if err != nil {
-				return nil, err
-			}
-			late = !r.Account.End.Before(upgrade)
+		if r.Planned != nil && r.Planned.Late {
+			return &Planned{Plan: lowest(r.latest()), At: r.Planned.At, Late: true}, nil
+		}
+		if !isNew || b.progress == nil || !r.Ended(time.Now()) {
+			return r.Planned, nil
 		}
 
-		if !late {
-			return r.Planned, nil
+		upgrade, err := began()
+		if err != nil || r.Account.End.Before(upgrade) {
+			return nil, err
 		}
 		return &Planned{Plan: lowest(r.latest()), At: time.Now().UTC(), Late: true}, nil
 	}
