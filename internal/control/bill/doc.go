@@ -12,6 +12,7 @@
 // (limits.go, planner.go), until the row is closed: a job stores it soon after the period's end,
 // and so does a change of the customer or an override that comes first (close.go). Revisions keep
 // the policies. A row has none if its period ended before a coordinator with this rule ran.
+// After a restore, weir restore apply corrects what was stored without a lost change (replan.go).
 //
 // Checked is the highest amount under which a check was admitted. Nodes keep it in the record,
 // where it can only grow. So a customer keeps a larger plan that they have used, but also a typo.
@@ -20,7 +21,7 @@
 // review, and an admin may set its amount (include.go). That replaces both amounts, until the plan
 // changes or a check runs under another. Only for two causes is the mistake certain, so that
 // exports warn: a raise that was taken back, and a downgrade that a restore had lost
-// (mistakes.go).
+// (mistakes.go). A row stays to review if the audit log shows a larger amount behind the mistake.
 //
 // The rules in row.go and undone.go read nothing. A Book applies them to the rows of a Ledger,
 // which package usage provides.
