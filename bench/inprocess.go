@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -38,14 +39,14 @@ func inProcess(t *lab.Trial, f *lab.Flags) {
 	}
 
 	row := s.table("enforcement")
-	var findings string
+	var findings strings.Builder
 	for _, plan := range []string{quota.Leased, quota.Exact} {
 		if selects(plan) {
-			findings += s.searchRate(row, plan, *duration/6)
+			findings.WriteString(s.searchRate(row, plan, *duration/6))
 		}
 	}
 
-	t.Printf("\n%s", findings)
+	t.Printf("\n%s", &findings)
 	s.verifyBills()
 }
 

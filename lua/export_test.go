@@ -22,7 +22,7 @@ type Command struct {
 // takeByRules is take.lua without the steps that repeat a rule.
 var takeByRules = strings.NewReplacer(
 	takeValueLua, "", takeBucketLua, "", takeHomeLua, "", takePartLua, "",
-	takeQuotaLua[strings.Index(takeQuotaLua, "\nrepeat\n"):], "",
+	takeQuotaLua, strings.Split(takeQuotaLua, "\nrepeat\n")[0],
 ).Replace(takeSource(allKinds))
 
 //go:embed testdata/take-0.9.0.lua

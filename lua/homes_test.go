@@ -50,10 +50,9 @@ func (r *regionCopy) entry(cost float64) quota.Entry {
 	return quota.Entry{Key: r.key, Capacity: r.terms.Capacity / r.parts, Refill: r.terms.Refill / r.parts, Cost: cost, Tracking: r.tracking}
 }
 
-func (r *regionCopy) check(cost float64, others ...quota.Entry) (quota.Result, home.Check) {
+func (r *regionCopy) check(cost float64) (quota.Result, home.Check) {
 	c := home.Check{Terms: r.terms}
-	checks := append([]*home.Check{&c}, make([]*home.Check, len(others))...)
-	results, err := r.homes().Take(r.t.Context(), [][]quota.Entry{append([]quota.Entry{r.entry(cost)}, others...)}, checks)
+	results, err := r.homes().Take(r.t.Context(), [][]quota.Entry{{r.entry(cost)}}, []*home.Check{&c})
 	require.NoError(r.t, err)
 	return results[0][0], c
 }

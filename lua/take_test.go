@@ -79,7 +79,7 @@ func TestTheStepsCombine(t *testing.T) {
 			"one region":   {[]quota.Entry{bucket, calls}, nil, "TIME GET HMGET HSET PSETEX"},
 			"a part":       {[]quota.Entry{part.entry(1), calls}, &home.Check{Terms: part.terms}, "TIME GET HMGET HSET PSETEX"},
 			"a home":       {[]quota.Entry{atHome.entry(1), calls}, &home.Check{Terms: atHome.terms}, "TIME GET HMGET HSET SET"},
-			"two quotas":   {[]quota.Entry{bucket, calls, tokens}, nil, "TIME GET HMGET HMGET HSET PSETEX"},
+			"two quotas":   {[]quota.Entry{bucket, calls, tokens}, nil, "TIME GET HMGET HMGET HSET PSETEX"}, //nolint:dupword // one for each quota
 			"a request id": {[]quota.Entry{bucket, calls, marker}, nil, "TIME GET HMGET GET SET HSET PSETEX"},
 		} {
 			checks := make([]*home.Check, len(c.group))

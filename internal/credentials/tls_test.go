@@ -88,7 +88,9 @@ func TestNodesBehindOneAddressResumeEachOthersSessions(t *testing.T) {
 		connection, err := (&tls.Dialer{Config: config}).DialContext(t.Context(), "tcp", server.Listener.Addr().String())
 		require.NoError(t, err)
 		defer connection.Close()
-		return connection.(*tls.Conn).ConnectionState().DidResume
+		secured, ok := connection.(*tls.Conn)
+		require.True(t, ok)
+		return secured.ConnectionState().DidResume
 	}
 
 	for name, second := range map[string]struct {

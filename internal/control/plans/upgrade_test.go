@@ -15,7 +15,7 @@ import (
 const releasedRow = `INSERT INTO usage_entries (key, version, meter, customer, period, period_start, period_end, checked_at,
 		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent, terms, included, inclusion)
 	VALUES ($1, 1, 'calls', '["' || $1 || '"]', 'day:' || to_char($2::timestamptz, 'YYYY-MM-DD'), $2::timestamptz - interval '1 day', $2, '2000-01-01T00:00:00Z',
-		'payg', '', 1000, false, false, 0, 0, '{"eu@1":{"spent":4000,"returned":0}}', 400,
+		'payg', '', 1000, 'f', false, 0, 0, '{"eu@1":{"spent":4000,"returned":0}}', 400,
 		'{"at":"2000-01-01T00:00:00Z","plans":[{"policy":"payg","limit":1000}]}', '{"limit":1000}', $3)`
 
 func TestPeriodsThatEndedBeforeTheUpgradeKeepTheirFigures(t *testing.T) {
