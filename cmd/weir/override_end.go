@@ -17,7 +17,7 @@ type overrideEnd struct{ expires, meter string }
 
 func (f *overrideEnd) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.expires, "expires", "",
-		"make the override temporary: until a time, a date (00:00 UTC) or period-end, or for a duration such as 1d; a standing one then returns")
+		"make the override temporary: until a time, a date (00:00 UTC) or period-end, or for a `duration` such as 1d; a standing one then returns")
 	flags.StringVar(&f.meter, "meter", "", "meter whose period --expires period-end means, if the customer's periods differ")
 	mark(flags.Lookup("meter"), commandLineOnly)
 }

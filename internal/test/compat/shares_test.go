@@ -21,10 +21,12 @@ func TestAnIdleCustomerKeepsTheirTokensThroughAnUpgradeAndAShift(t *testing.T) {
 	c.Env = append(c.Env, "WEIR_REPORT_INTERVAL=2s")
 	run(t, current, "migrate", "--postgres", c.Database)
 	control := c.coordinator(t, current, "new")
-	c.admin(t, current, control, "policy apply -f "+homePolicies(t))
 	us := c.node(t, current, "us-1", control)
 	old := c.node(t, released, "eu-1", control)
 	awaitRegions(t, 2, us, old)
+
+	// An earlier policy could start in one region, and a release denies wrongly with a small share.
+	c.admin(t, current, control, "policy apply -f "+homePolicies(t))
 	awaitRevision(t, 1, us, old)
 
 	idle := customer("follows", "idle")
