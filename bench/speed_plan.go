@@ -49,20 +49,24 @@ func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release 
 	base.pids = []int{peer.pid}
 	base.redisPIDs = []int{peerRedis}
 
-	current := startPlans(t, weir)
-	var released plans
-	if release.binary != "" {
-		released = startPlans(t, release.binary)
-	}
+	withPlans(t, weir, func(t *lab.Trial, current plans) {
+		if release.binary == "" {
+			comparePlans(t, base, current, plans{}, "")
+			return
+		}
+		withPlans(t, release.binary, func(t *lab.Trial, released plans) { comparePlans(t, base, current, released, release.name) })
+	})
+}
 
+func comparePlans(t *lab.Trial, base *meteredServer, current, released plans, release string) {
 	playRounds(t, playOrder([]*meteredServer{base}, current.rows, released.rows), planRounds, planRoundTime)
 
 	row := t.Table("three limits", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "both (ratelimit = 1)|%.2f")
 	for _, s := range slices.Insert(slices.Clone(current.rows), 1, base) {
 		row(s.name, s.own(), s.redis(), s.total()/base.total())
 	}
-	if release.binary != "" {
-		compareCPU(t, current.rows, released.rows, release.name)
+	if released.rows != nil {
+		compareCPU(t, current.rows, released.rows, release)
 	}
 	current.verifyBills(t)
 }
@@ -73,16 +77,20 @@ type plans struct {
 	clusters map[*lab.Cluster][]*meteredServer
 }
 
-func startPlans(t *lab.Trial, weir string) plans {
-	one := startPlanCluster(t, weir, 1)
-	three := startPlanCluster(t, weir, 3)
-
-	rows := []*meteredServer{
-		planRow(one, "Weir, Envoy's protocol", envoyPlan(one)),
-		planRow(one, "Weir, gRPC with a request id", planWithRequestID(one)),
-		planRow(three, "Weir, Envoy's protocol, three regions", envoyPlan(three)),
-	}
-	return plans{rows, map[*lab.Cluster][]*meteredServer{one: rows[:2], three: rows[2:]}}
+// withPlans runs an experiment on two clusters. Each has its own trial, since their processes have the same names.
+func withPlans(t *lab.Trial, weir string, experiment func(*lab.Trial, plans)) {
+	t.Run("one region", func(t *lab.Trial) {
+		one := startPlanCluster(t, weir, 1)
+		t.Run("three regions", func(t *lab.Trial) {
+			three := startPlanCluster(t, weir, 3)
+			rows := []*meteredServer{
+				planRow(one, "Weir, Envoy's protocol", envoyPlan(one)),
+				planRow(one, "Weir, gRPC with a request id", planWithRequestID(one)),
+				planRow(three, "Weir, Envoy's protocol, three regions", envoyPlan(three)),
+			}
+			experiment(t, plans{rows, map[*lab.Cluster][]*meteredServer{one: rows[:2], three: rows[2:]}})
+		})
+	})
 }
 
 // verifyBills fails the run unless every check was billed, so that no row is cheap because it did less.
