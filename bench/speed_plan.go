@@ -102,7 +102,7 @@ func (p plans) verifyBills(t *lab.Trial) {
 			answered += int64(s.answered) + warmUpChecks
 		}
 
-		billed := c.Exported("pro-monthly")
+		billed := c.Exported("calls")
 		t.Bound(billed == answered, rows[0].name, "%d checks were admitted, and %d billed", answered, billed)
 	}
 }
