@@ -83,7 +83,7 @@ func overrideOf(policy string) string { return "override of " + policy }
 // amountOf reports false for numbers that name no amount.
 func amountOf(n *quota.Numbers) (quota.Amount, bool) {
 	switch {
-	case n == nil || n.Limit == nil && !n.Unlimited:
+	case n == nil, n.Limit == nil && !n.Unlimited:
 		return quota.Amount{}, false
 	case n.Unlimited:
 		return quota.Amount{Unlimited: true}, true
@@ -105,7 +105,8 @@ func pastPolicies(ctx context.Context, store *policystore.Store, proposed []quot
 			if !named || p.Algorithm != quota.Quota {
 				continue
 			}
-			plan, limits := quota.Plan{Policy: p.ID, Amount: amount}, byMeter[p.MeterName()]
+			plan := quota.Plan{Policy: p.ID, Amount: amount}
+			limits := byMeter[p.MeterName()]
 			if at := slices.IndexFunc(limits, func(l pastLimit) bool { return l.Plan == plan && l.from.Equal(until) }); at >= 0 {
 				limits[at].from = from
 			} else {

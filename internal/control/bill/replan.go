@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/spreadsheet"
@@ -109,7 +110,7 @@ func (p *replanner) warn(r *Row, customer string, planned Planned) {
 		if p.Unlimited {
 			return "unlimited"
 		}
-		return fmt.Sprint(p.Limit)
+		return strconv.FormatInt(p.Limit, 10)
 	}
 	p.warnings = append(p.warnings, fmt.Sprintf("the row %s, %s, %s keeps its planned amount of %s, but a lost change of customer %s gives %s; "+
 		"if that took effect before the period ended, set the amount with weir usage include --amount",

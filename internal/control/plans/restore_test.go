@@ -30,8 +30,10 @@ func (c *company) reapply(last time.Time, plan string, pending map[string]direct
 }
 
 func TestALostChangeCountsOnlyForPeriodsThatEndedAfterIt(t *testing.T) {
-	const small, large = "3000 over 1000, planned 1000", "0 over 5000, planned 5000"
-	before, after := february.Add(-time.Hour), february.Add(time.Hour)
+	const small = "3000 over 1000, planned 1000"
+	const large = "0 over 5000, planned 5000"
+	before := february.Add(-time.Hour)
+	after := february.Add(time.Hour)
 	atTheEnd := func(plan string) map[string]directory.Pending {
 		return map[string]directory.Pending{"plan": {Value: plan, At: february}}
 	}
