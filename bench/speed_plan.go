@@ -28,7 +28,6 @@ const planPolicies = `policies:
 
 const (
 	planCustomers = 1000
-	warmUpChecks  = 2 * planCustomers
 	planRounds    = 4
 	// planRoundTime includes a report of each customer's usage, which follows within 5 s.
 	planRoundTime = 6 * time.Second
@@ -99,7 +98,7 @@ func (p plans) verifyBills(t *lab.Trial) {
 	for c, rows := range p.clusters {
 		var answered int64
 		for _, s := range rows {
-			answered += int64(s.answered) + warmUpChecks
+			answered += int64(s.answered) + planCustomers // with those of warmedUp
 		}
 
 		billed := c.Exported("calls")
@@ -145,9 +144,9 @@ func planRow(c *lab.Cluster, name string, call planCall) *meteredServer {
 	return s
 }
 
-// warmedUp returns a row after two checks of each customer, so that its rounds meet no new record.
+// warmedUp returns a row after a check of each customer, so that its rounds meet no new record.
 func warmedUp(t *lab.Trial, name string, call planCall) *meteredServer {
-	answers := t.Time(lab.Even(warmUpChecks/2, 2*time.Second), func(n int) error { return call(n, planCustomer(n%planCustomers)) })
+	answers := t.Time(lab.Even(planCustomers, 2*time.Second), func(n int) error { return call(n, planCustomer(n)) })
 	t.Must(count(answers).Err)
 
 	return &meteredServer{server: server{name: name, checks: 1, call: func(caller int) error { return call(caller, anyPlanCustomer()) }}}
