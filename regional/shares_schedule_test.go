@@ -166,6 +166,14 @@ func TestAnEvenShareMayHaveMoved(t *testing.T) {
 	assert.LessOrEqual(t, lost, 0.05, log)
 }
 
+// A burst joins a round that borrows ahead, and the rest of all parts arrives before the estimate counts the burst.
+func TestABurstThatJoinsABackgroundRoundLeavesTheBucketEven(t *testing.T) {
+	for range 3 { // the order of the goroutines varies
+		lost, log := playShift(t, 227, "start")
+		assert.InDelta(t, 0, lost, 0.05, log)
+	}
+}
+
 // This is why a coordinator keeps its slow pace while a node of 0.9.0 runs.
 func TestTheOracleNoticesTokensThatDoNotFollowTheirShare(t *testing.T) {
 	t.Parallel()

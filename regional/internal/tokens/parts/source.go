@@ -182,8 +182,7 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 		s.planSpill(own, surplus.Lenders)
 	}
 
-	// The estimate may not yet count the checks that have waited for the round.
-	if s.Place.Tracking.StoresShare && (s.loan.Want > 0 || s.parts.uneven(deposit.Bucket, own.Level)) {
+	if s.Place.Tracking.StoresShare && (surplus.AfterSpending || s.parts.uneven(deposit.Bucket, own.Level)) {
 		s.parts.levelLater(s.loan, own.Estimate)
 	}
 	return own.RestOf(deposit.Amount)

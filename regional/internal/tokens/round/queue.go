@@ -19,6 +19,7 @@ type queue struct {
 	pool       float64   // fetched tokens that no waiter has received; only this file changes it
 	deniedCost float64   // largest cost denied since the pool was last emptied
 	served     bool      // a waiter has received its cost since the last shortage
+	poolSpent  bool      // a waiter has received its cost since the last Surplus
 	// moves has a channel for each call that has tokens on their way between the pool and this region's copy.
 	moves []chan struct{}
 
@@ -166,6 +167,7 @@ func (q *queue) grantLocked(w *waiter) bool {
 
 	q.pool -= w.cost
 	q.served = true
+	q.poolSpent = true
 	w.result <- Borrowed{Granted: true, Others: q.levels.others}
 	return true
 }
@@ -234,6 +236,8 @@ func (q *queue) takePoolLocked() (s Surplus, ok bool) {
 		return Surplus{}, false
 	}
 
+	s.AfterSpending = q.poolSpent
+	q.poolSpent = false
 	for _, lender := range slices.Sorted(maps.Keys(q.levels.lenders)) {
 		s.Lenders = append(s.Lenders, q.levels.lenders[lender])
 	}

@@ -161,4 +161,6 @@ type Surplus struct {
 	Lenders []Grant
 	// DeniedCost is the largest cost that these tokens were too few for, or 0.
 	DeniedCost float64
+	// AfterSpending says that checks have taken from the same tokens. The estimate may not count those yet.
+	AfterSpending bool
 }
