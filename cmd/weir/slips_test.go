@@ -51,6 +51,10 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 	const credits = "- { id: credits, key: customer, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: closed }\n"
 	const flex = "- { id: flex, match: { plan: flex }, key: customer, algorithm: quota, limit: 0/month, overflow: credits, onStoreFailure: local }\n"
 	const deniesAll = "credits: has a limit of 0 and is no quota's overflow, so it denies everybody,"
+	const missesCredits = "flex: matches a value of plan that its overflow credits does not"
+	creditsFor := func(plan string) string {
+		return strings.Replace(credits, "key:", "match: { plan: "+plan+" }, key:", 1)
+	}
 	const try = "policy apply --dry-run -f -"
 	edited := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(slow) }
 	for _, c := range []struct{ command, input, want string }{
@@ -75,6 +79,10 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{try, `[{ id: stop, match: { weir.known: "" }, key: ip, algorithm: concurrency, limit: 0, onStoreFailure: open }]`, ""},
 		{"policy apply -f -", flex + credits, ""},
 		{try, strings.Replace(flex, "overflow: credits,", "", 1), "flex: has a limit of 0"},
+		{try, creditsFor("other"), missesCredits},
+		{try, creditsFor(`"fl*"`), ""},
+		{try, strings.Replace(flex, "plan: flex", "plan: [flex, other]", 1) + creditsFor("flex"), missesCredits},
+		{try, strings.NewReplacer("plan: flex", "plan: [flex, other]", "0/month", "9/month").Replace(flex) + creditsFor("flex"), ""},
 		{try + " --replace", credits, deniesAll},
 		{try + " --delete flex", strings.Replace(credits, "0", "5", 1), "credits: is no longer an overflow, so it charges everybody"},
 		{"policy delete flex", "", deniesAll},

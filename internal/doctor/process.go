@@ -56,8 +56,8 @@ func Policies(index func() *quota.Index) Check {
 		for _, skipped := range x.Skipped() {
 			f.fail("policies", fmt.Sprintf("skips policy %s: %s", skipped.ID, skipped.Reason), "upgrade the node, or change the policy or its override")
 		}
-		for _, zero := range reach.Unintended(x.Set().Policies) {
-			f.warn("policies", "policy "+zero.Problem(), zero.Remedy())
+		for _, mistake := range reach.Unintended(x.Set().Policies) {
+			f.warn("policies", "policy "+mistake.Problem(), mistake.Remedy())
 		}
 		return f
 	}

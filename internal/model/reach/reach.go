@@ -33,7 +33,7 @@ func Warnings(before, after []quota.Policy) (warnings []string) {
 				"if that is a mistake, restore the quota that named it", is.ID, everybodyWith(selectors(is))))
 		}
 	}
-	return append(warnings, newDenials(before, after)...)
+	return slices.Concat(warnings, newDenials(before, after), newMissedOverflows(before, after))
 }
 
 func everybodyWith(attributes []string) string {

@@ -11,12 +11,12 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// ZeroLimit is an enforced policy with a limit of 0 that neither has an overflow nor is one.
+// zeroLimit is an enforced policy with a limit of 0 that neither has an overflow nor is one.
 // It denies the requests that it matches outright.
-type ZeroLimit struct{ *quota.Policy }
+type zeroLimit struct{ *quota.Policy }
 
-// Problem says whom the policy denies.
-func (z ZeroLimit) Problem() string {
+// Problem implements Mistake.
+func (z zeroLimit) Problem() string {
 	whom := everybodyWith(selectors(z.Policy))
 	if z.Algorithm == quota.Quota {
 		return fmt.Sprintf("%s: has a limit of 0 and is no quota's overflow, so it denies %s, unless they have a top-up or an override", z.ID, whom)
@@ -24,57 +24,42 @@ func (z ZeroLimit) Problem() string {
 	return fmt.Sprintf("%s: has a limit of 0, so it denies %s, unless they have an override", z.ID, whom)
 }
 
-// Remedy names the ways out.
-func (z ZeroLimit) Remedy() string {
+// Remedy implements Mistake.
+func (z zeroLimit) Remedy() string {
 	if z.holdsCredits() {
 		return "name it in the overflow of a plan, which may have a limit of 0 itself, or delete it"
 	}
 	return "if that is a mistake, raise its limit or narrow its match"
 }
 
-func (z ZeroLimit) warning() string { return z.Problem() + "; " + z.Remedy() }
+func (z zeroLimit) holdsCredits() bool { return z.Period == quota.PeriodLifetime }
 
-func (z ZeroLimit) holdsCredits() bool { return z.Period == quota.PeriodLifetime }
-
-func (z ZeroLimit) selects() bool {
+func (z zeroLimit) selects() bool {
 	return len(z.Conditions())+len(z.Except) > 0 || z.Unit != "" || z.OnMissingKey == quota.MissingSkip
 }
 
 // linted reports whether quota.Lint warns of the policy already.
-func (z ZeroLimit) linted() bool { return z.Algorithm != quota.Quota && !z.selects() }
+func (z zeroLimit) linted() bool { return z.Algorithm != quota.Quota && !z.selects() }
 
 // zeroLimits leaves out those for strangers, which deny no customer.
-func zeroLimits(policies []quota.Policy) (found []ZeroLimit) {
+func zeroLimits(policies []quota.Policy) (found []zeroLimit) {
 	overflows := overflowIDs(policies)
 	for i := range policies {
 		p := &policies[i]
-		size := cmp.Or(p.Capacity, p.Limit)
 		switch {
-		case size == nil, *size > 0, p.Shadow, p.Soft, p.Unreadable != nil:
+		case !hasLimitOfZero(p), p.Shadow, p.Soft, p.Unreadable != nil:
 		case p.Overflow != "", overflows[p.ID]:
 		case slices.Equal(p.Conditions()[directory.KnownAttribute], quota.Patterns{""}):
 		default:
-			found = append(found, ZeroLimit{p})
+			found = append(found, zeroLimit{p})
 		}
 	}
 	return found
 }
 
-// Unintended returns the limits of 0 in a whole set that look like mistakes: credits without a
-// plan, and limits for everybody. The others close a plan or a route.
-func Unintended(policies []quota.Policy) []ZeroLimit {
-	return slices.DeleteFunc(zeroLimits(policies), func(z ZeroLimit) bool { return z.selects() && !z.holdsCredits() })
-}
-
-// Lint is quota.Lint with the warnings that need the whole set.
-func Lint(policies []quota.Policy) []string {
-	warnings := quota.Lint(policies)
-	for _, z := range Unintended(policies) {
-		if !z.linted() {
-			warnings = append(warnings, z.warning())
-		}
-	}
-	return warnings
+func hasLimitOfZero(p *quota.Policy) bool {
+	size := cmp.Or(p.Capacity, p.Limit)
+	return size != nil && *size == 0
 }
 
 // newDenials warns of the limits of 0 that a change creates, or applies to other requests.
@@ -87,7 +72,7 @@ func newDenials(before, after []quota.Policy) (warnings []string) {
 	for _, z := range zeroLimits(after) {
 		was := former[z.ID]
 		if !z.linted() && (was == nil || !sameRequests(was, z.Policy)) {
-			warnings = append(warnings, z.warning())
+			warnings = append(warnings, warning(z))
 		}
 	}
 	return warnings
