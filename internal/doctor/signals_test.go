@@ -114,6 +114,48 @@ func TestAStopIsFoundInTheFirstHour(t *testing.T) {
 	})
 }
 
+// The policy api has all checks of the region ap, and its callers keep calling.
+func TestDeletingARegionsOnlyPolicyIsNoStop(t *testing.T) {
+	deleteAPI := policystore.Change{Delete: []string{"api"}}
+
+	t.Run("during its traffic", func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
+			c := newCompany(t)
+			c.quietFor(40 * time.Minute)
+			c.apply(deleteAPI)
+			c.quietFor(30 * time.Minute)
+		})
+	})
+
+	t.Run("as the remedy of a stop", func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
+			c := newCompany(t)
+			c.quietFor(40 * time.Minute)
+			c.planAttribute = "tier"
+			c.signalled(7*time.Minute, "region ap has counted no checks")
+			c.apply(deleteAPI)
+			require.Empty(t, c.after(2*time.Minute))
+		})
+	})
+}
+
+func TestTheRevokedTokenOfASlowCallerIsNamed(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := newCompany(t)
+		token := c.createToken(policystore.Token{Name: "cron", Role: policystore.Caller})
+		require.NoError(t, c.policies.RevokeToken(t.Context(), "cron"))
+		c.publish()
+
+		var signals string
+		for range 3 {
+			c.check("us", token, 1, nil)
+			signals = c.after(time.Minute)
+		}
+		assert.Regexp(t, `token-refused .* token "cron" was revoked`, signals)
+		assert.Empty(t, c.after(time.Minute))
+	})
+}
+
 func TestARefusalNamesItsCause(t *testing.T) {
 	for want, token := range map[string]func(*company) string{
 		"NOTICE .* token is missing": func(*company) string { return "" },

@@ -15,6 +15,7 @@ import (
 type examination struct {
 	history *History
 	until   time.Time
+	set     quota.Set
 	// policies are those that are expected to have checks.
 	policies map[string]*quota.Policy
 	// activeSince holds the regions that are not drained or removed.
@@ -33,7 +34,7 @@ func (h *History) newExamination(ctx context.Context, until time.Time) (*examina
 		return nil, err
 	}
 
-	e := &examination{history: h, until: until, policies: limitingPolicies(set), activeSince: map[string]time.Time{}}
+	e := &examination{history: h, until: until, set: set, policies: limitingPolicies(set), activeSince: map[string]time.Time{}}
 	for _, r := range regions {
 		if !r.State.Retired() {
 			e.activeSince[r.Name] = r.Changed
@@ -59,11 +60,11 @@ func limitingPolicies(set quota.Set) map[string]*quota.Policy {
 
 // silentStreams returns the last day's checks of the streams that may have stopped.
 func (e *examination) silentStreams(ctx context.Context) (map[Stream]int64, error) {
-	recent, err := e.history.store.Checks(ctx, Span{time.Minute, e.until.Add(-silence), time.Now()})
+	recent, err := e.checks(ctx, Span{time.Minute, e.until.Add(-silence), time.Now()})
 	if err != nil {
 		return nil, err
 	}
-	checks, err := e.history.store.Checks(ctx, Span{time.Hour, e.until.Add(-day).Truncate(time.Hour), e.until})
+	checks, err := e.checks(ctx, Span{time.Hour, e.until.Add(-day).Truncate(time.Hour), e.until})
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +75,21 @@ func (e *examination) silentStreams(ctx context.Context) (map[Stream]int64, erro
 		return !watched || recent[s] > 0 || n < steadyMinutes*steadyRate
 	})
 	return checks, nil
+}
+
+// checks adds up the checks of each stream.
+func (e *examination) checks(ctx context.Context, span Span) (map[Stream]int64, error) {
+	byOrigin, err := e.history.store.Checks(ctx, span)
+
+	sums := map[Stream]int64{}
+	for origin, n := range byOrigin {
+		if origin.Policy == activity.Total {
+			sums[Stream{Region: origin.Region}] += n
+		} else {
+			sums[Stream{Policy: origin.Policy}] += n
+		}
+	}
+	return sums, err
 }
 
 // merge sums a stream's series over the active regions. It drops the minutes before a region was
@@ -119,8 +135,11 @@ func (e *examination) judge(ctx context.Context, s Stream) (stop *Stop, err erro
 	}
 
 	stop = findStop(s, minutes, hours)
-	if stop == nil || s.Policy == activity.Total {
-		return stop, nil
+	if stop == nil {
+		return nil, nil
+	}
+	if s.Policy == activity.Total {
+		return e.unlessDeleted(ctx, stop)
 	}
 
 	// A policy that was deleted and has just returned has had no time for checks.
@@ -132,6 +151,31 @@ func (e *examination) judge(ctx context.Context, s Stream) (stop *Stop, err erro
 		stop.due = later(stop.due, changes[0].Time.Add(silence))
 	}
 	return stop, e.compareAttributes(ctx, stop)
+}
+
+// unlessDeleted drops the stop of a region whose steady checks were those of deleted policies.
+// A check that matches no policy is not counted, although its caller still sends it.
+func (e *examination) unlessDeleted(ctx context.Context, stop *Stop) (*Stop, error) {
+	before, err := e.history.store.Checks(ctx, Span{time.Minute, stop.Since.Add(-silence), stop.Since})
+	if err != nil {
+		return nil, err
+	}
+
+	var deleted, remaining int64
+	for origin, n := range before {
+		switch {
+		case origin.Region != stop.Region, origin.Policy == activity.Total:
+		case e.set.Policy(origin.Policy) == nil:
+			deleted += n
+		default:
+			remaining += n
+		}
+	}
+
+	if deleted > 0 && remaining < silentMinutes*steadyRate {
+		return nil, nil
+	}
+	return stop, nil
 }
 
 // compareAttributes skips the minutes just before the stop, in which a deploy was under way.

@@ -100,7 +100,7 @@ func testHoles(t *testing.T, store history.Store) {
 	span := history.Span{Step: time.Minute, Since: minute(0), Until: minute(4)}
 	checks, err := store.Checks(t.Context(), span)
 	require.NoError(t, err)
-	assert.Equal(t, map[history.Stream]int64{{Policy: "p"}: 43, {Region: "eu"}: 43}, checks)
+	assert.Equal(t, map[history.Origin]int64{{Policy: "p", Region: "eu"}: 43, {Region: "eu"}: 43}, checks)
 	names, err := store.Attributes(t.Context(), span)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"plan"}, names)

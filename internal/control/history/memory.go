@@ -6,8 +6,6 @@ import (
 	"maps"
 	"sync"
 	"time"
-
-	"github.com/weirhq/weir/internal/model/activity"
 )
 
 // Memory is a Store that lasts as long as the process.
@@ -67,15 +65,11 @@ func (m *Memory) Rows(_ context.Context, policy string, span Span) (rows []Row, 
 }
 
 // Checks implements Store.
-func (m *Memory) Checks(_ context.Context, span Span) (map[Stream]int64, error) {
-	checks := map[Stream]int64{}
+func (m *Memory) Checks(_ context.Context, span Span) (map[Origin]int64, error) {
+	checks := map[Origin]int64{}
 	m.visit(span, func(at cell, s *regionSlot) {
 		for policy, entry := range s.entries {
-			stream := Stream{Policy: policy}
-			if policy == activity.Total {
-				stream.Region = at.region
-			}
-			checks[stream] += entry.Checks()
+			checks[Origin{policy, at.region}] += entry.Checks()
 		}
 	})
 	return checks, nil

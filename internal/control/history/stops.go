@@ -39,8 +39,9 @@ func (h *History) Stops() []Stop {
 // stopFinder judges each silence once. Its verdicts follow from the store, so coordinators agree.
 type stopFinder struct {
 	history *History
-	// until and activeSince are those of the last examination.
+	// until, revision and activeSince are those of the last examination.
 	until       time.Time
+	revision    int64
 	activeSince map[string]time.Time
 	// verdicts holds nil for an ordinary silence.
 	verdicts map[Stream]*Stop
@@ -69,7 +70,11 @@ func (f *stopFinder) examine(ctx context.Context) error {
 		f.verdicts = map[Stream]*Stop{}
 	}
 	maps.DeleteFunc(f.verdicts, func(s Stream, _ *Stop) bool { return silent[s] == 0 })
+	if f.revision != e.set.Revision { // a deleted policy may explain the stop of a region
+		maps.DeleteFunc(f.verdicts, func(s Stream, stop *Stop) bool { return s.Region != "" && stop != nil })
+	}
 	f.until = until
+	f.revision = e.set.Revision
 	f.activeSince = e.activeSince
 
 	var stops []Stop

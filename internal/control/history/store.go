@@ -15,13 +15,16 @@ type Store interface {
 	Add(ctx context.Context, region string, minute time.Time, change func(*Sources) map[string]Entry) error
 	// Rows returns those of one policy, or of activity.Total, in no order.
 	Rows(ctx context.Context, policy string, span Span) ([]Row, error)
-	// Checks adds up the checks of each stream.
-	Checks(ctx context.Context, span Span) (map[Stream]int64, error)
+	// Checks adds up the checks of each policy, and of activity.Total, in each region.
+	Checks(ctx context.Context, span Span) (map[Origin]int64, error)
 	// Attributes returns the sorted names in the sources of some minutes.
 	Attributes(ctx context.Context, span Span) ([]string, error)
 	// Expire removes the rows of a step that start before a time.
 	Expire(ctx context.Context, step time.Duration, before time.Time) error
 }
+
+// Origin is a policy, or activity.Total, in one region.
+type Origin struct{ Policy, Region string }
 
 // Span is the steps that start from Since, which is a multiple of Step, and before Until.
 type Span struct {

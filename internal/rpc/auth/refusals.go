@@ -51,7 +51,7 @@ type streak struct {
 	count       int
 }
 
-// NewRefusals follows refusals. They count once they last for span, and end after as long a pause.
+// NewRefusals follows refusals. They count once they last for span, and end after a pause of one or two spans.
 func NewRefusals(tokens *TokenCache, span time.Duration) *Refusals {
 	return &Refusals{tokens: tokens, span: span, streaks: map[[sha256.Size]byte]*streak{}}
 }
@@ -79,7 +79,13 @@ func (r *Refusals) add(secret string) {
 	s.count++
 }
 
-func (r *Refusals) hasEnded(s *streak) bool { return time.Since(s.last) >= r.span }
+// hasEnded waits twice as long for a known token, whose caller may check only once a minute.
+func (r *Refusals) hasEnded(s *streak) bool {
+	if s.Name != "" {
+		return time.Since(s.last) >= 2*r.span
+	}
+	return time.Since(s.last) >= r.span
+}
 
 // Lasting returns the set of refusals that go on, and forgets those that have ended.
 func (r *Refusals) Lasting() map[Refusal]bool {

@@ -78,15 +78,15 @@ func (s *Store) Rows(ctx context.Context, policy string, span history.Span) ([]h
 }
 
 // Checks implements history.Store.
-func (s *Store) Checks(ctx context.Context, span history.Span) (map[history.Stream]int64, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT policy, CASE policy WHEN '' THEN region ELSE '' END, sum(admitted + denied)::bigint
+func (s *Store) Checks(ctx context.Context, span history.Span) (map[history.Origin]int64, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT policy, region, sum(admitted + denied)::bigint
 		FROM traffic WHERE step = $1 AND start >= $2 AND start < $3 GROUP BY 1, 2`, minutes(span.Step), span.Since, span.Until)
 
-	checks := map[history.Stream]int64{}
-	var stream history.Stream
+	checks := map[history.Origin]int64{}
+	var origin history.Origin
 	var sum int64
-	_, err := pgx.ForEachRow(rows, []any{&stream.Policy, &stream.Region, &sum}, func() error {
-		checks[stream] = sum
+	_, err := pgx.ForEachRow(rows, []any{&origin.Policy, &origin.Region, &sum}, func() error {
+		checks[origin] = sum
 		return nil
 	})
 	return checks, pgtx.Translate(err)
