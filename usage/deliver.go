@@ -23,6 +23,20 @@ const (
 	abandonAfter = 3 * 24 * time.Hour
 )
 
+// keepDelivering probes the receiver once, and then delivers events until ctx ends.
+func (l *Ledger) keepDelivering(ctx context.Context) {
+	probed := false
+	repeat(ctx, "deliver events", time.Second, func(ctx context.Context, now time.Time) error {
+		if !probed {
+			if err := l.probeReceiver(ctx, now); err != nil {
+				return err
+			}
+			probed = true
+		}
+		return l.deliverDue(ctx, now)
+	})
+}
+
 // deliverDue makes one attempt for each event that is due at the given time.
 func (l *Ledger) deliverDue(ctx context.Context, now time.Time) error {
 	for began := time.Now(); ; {

@@ -1,6 +1,7 @@
 package usage_test
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"sync"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
+	"github.com/weirhq/weir/usage/postgres"
 )
 
 // deliver lets three coordinators compete for the due events, and returns what the receiver got.
@@ -204,4 +207,28 @@ func testDeliveryFailure(t *testing.T, f *fixture) {
 	}
 	require.Len(t, deliverer.deliver(first.Add(2*time.Hour), http.StatusOK), 1)
 	assert.Nil(t, failure())
+}
+
+func TestARestartedCoordinatorLearnsThatTheWebhookStillFails(t *testing.T) {
+	store := postgres.New(openPool(t, testenv.Postgres(t)))
+	before := setup(t, store)
+	before.report(before.spent("free", "acme", 80))
+	for hours := range 12 { // until the backoff is an hour
+		require.Len(t, before.deliver(time.Now().Add(time.Duration(hours+1)*time.Hour), http.StatusInternalServerError), 1)
+	}
+
+	restarted := setup(t, store)
+	require.Empty(t, restarted.deliver(time.Now(), http.StatusInternalServerError))
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { restarted.Run(ctx) })
+	defer running.Wait()
+	defer cancel()
+
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		failure, err := restarted.DeliveryFailure(ctx)
+		require.NoError(c, err)
+		require.NotNil(c, failure)
+		assert.Contains(c, failure.Cause, "status 500")
+	}, time.Minute, 20*time.Millisecond)
 }

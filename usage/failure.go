@@ -22,6 +22,16 @@ func (l *Ledger) noteAttempt(e Event, now time.Time, err error) {
 	l.failure.Store(next)
 }
 
+// probeReceiver retries one failed event without its backoff. A coordinator that has just started
+// would otherwise not know for up to an hour that the webhook fails. Claimed events are left alone.
+func (l *Ledger) probeReceiver(ctx context.Context, now time.Time) error {
+	outbox, shared := l.store.Store.(optional.SharedOutbox)
+	if !shared {
+		return nil
+	}
+	return outbox.HastenRetry(ctx, now, now.Add(2*claimDuration))
+}
+
 // DeliveryFailure returns nil unless this coordinator's last delivery failed, and no other has
 // delivered that event since. It is for Weir's own use.
 func (l *Ledger) DeliveryFailure(ctx context.Context) (*report.DeliveryFailure, error) {

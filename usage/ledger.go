@@ -101,7 +101,7 @@ func New(c Config) *Ledger {
 func (l *Ledger) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	if l.webhook != nil {
-		jobs.Go(func() { repeat(ctx, "deliver events", time.Second, l.deliverDue) })
+		jobs.Go(func() { l.keepDelivering(ctx) })
 	}
 	if l.retention != (retention{}) {
 		jobs.Go(func() { repeat(ctx, "delete old usage", time.Hour, l.prune) })

@@ -62,3 +62,10 @@ func (s *Store) EventPending(ctx context.Context, id string) (pending bool, err 
 	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM usage_events WHERE id = $1 AND NOT finished)`, id).Scan(&pending)
 	return pending, postgres.Translate(err)
 }
+
+// HastenRetry makes one failed event due now, if one is due after a time. It is for Weir's own use.
+func (s *Store) HastenRetry(ctx context.Context, now, after time.Time) error {
+	_, err := s.pool.Exec(ctx, `UPDATE usage_events SET due_at = $1 WHERE id = (
+		SELECT id FROM usage_events WHERE NOT finished AND attempts > 0 AND due_at > $2 ORDER BY due_at LIMIT 1 FOR UPDATE SKIP LOCKED)`, now, after)
+	return postgres.Translate(err)
+}

@@ -2,6 +2,7 @@ package optional
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/report"
@@ -30,6 +31,8 @@ type UsageDeleter interface {
 type SharedOutbox interface {
 	// EventPending reports whether an event exists and is not finished.
 	EventPending(ctx context.Context, id string) (bool, error)
+	// HastenRetry makes one failed event due now, if one is due after a time.
+	HastenRetry(ctx context.Context, now, after time.Time) error
 }
 
 // PeriodCloser is a policystore.Usage that stores what a subject's ended periods include, before
