@@ -59,7 +59,7 @@ var (
 func NewClient(client *http.Client, coordinators []string) *Client {
 	c := &Client{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover.List{URLs: coordinators}}
 	for _, url := range coordinators {
-		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressReports())
+		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
 	}
 	c.held.wake = make(chan struct{}, 1)
 	c.corrections.held = func() []*report.Correction { return nil }
@@ -99,11 +99,14 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 	return records, nil
 }
 
+// reportPause is long enough for a check to pass through the node, and through a Redis on the same core.
+const reportPause = time.Millisecond
+
 // letChecksPass separates the steps of a report that has time. The first follows a pipeline,
 // whose checks have yet to be answered.
 func letChecksPass(ctx context.Context) {
 	if report.Spreads(ctx) {
-		time.Sleep(wire.ReportPause)
+		time.Sleep(reportPause)
 	}
 }
 

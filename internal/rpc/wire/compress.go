@@ -3,7 +3,6 @@ package wire
 import (
 	"compress/gzip"
 	"io"
-	"time"
 
 	"connectrpc.com/connect"
 )
@@ -12,27 +11,8 @@ import (
 const compressBatchFrom = 1 << 10
 
 // CompressBatches is the option of a client whose batches travel between regions.
-func CompressBatches() connect.ClientOption { return compressWith(newZipper) }
-
-// ReportPause separates the steps that encode a usage report. It is long enough for a check to
-// pass through the node, and through a Redis on the same core.
-const ReportPause = time.Millisecond
-
-// CompressReports is CompressBatches with a ReportPause between marshalling and compression.
-func CompressReports() connect.ClientOption {
-	return compressWith(func() connect.Compressor { return pausingZipper{newZipper()} })
-}
-
-// pausingZipper pauses before it takes a message, which Connect writes in one piece.
-type pausingZipper struct{ connect.Compressor }
-
-func (z pausingZipper) Write(p []byte) (int, error) {
-	time.Sleep(ReportPause)
-	return z.Compressor.Write(p)
-}
-
-func compressWith(zipper func() connect.Compressor) connect.ClientOption {
-	return connect.WithClientOptions(connect.WithAcceptCompression("gzip", newUnzipper, zipper), connect.WithSendGzip(), connect.WithCompressMinBytes(compressBatchFrom))
+func CompressBatches() connect.ClientOption {
+	return connect.WithClientOptions(connect.WithAcceptCompression("gzip", newUnzipper, newZipper), connect.WithSendGzip(), connect.WithCompressMinBytes(compressBatchFrom))
 }
 
 // CompressBatchReplies is the option of the handler that answers them.
