@@ -22,11 +22,12 @@ export RAPID_SEED=${RAPID_SEED:-1}
 flags=(-count=1 -timeout 80m -vet=off)
 # CI runs the simulations beside make test, which would replace their kept binaries.
 [ "$phase" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
+without_long=(-skip "$(awk '/^Test/ { gsub("/", "$/^", $1); print "^" $1 "$" }' scripts/long-tests.txt | paste -sd '|' -)")
 if [ "$length" = long ]; then
 	chart=(-C deploy/helm "${flags[@]}" ./...)
 else
 	chart=(-C deploy/helm "${flags[@]}" ./smoke)
-	flags+=(-skip "$(awk '/^Test/ { gsub("/", "$/^", $1); print "^" $1 "$" }' scripts/long-tests.txt | paste -sd '|' -)")
+	flags+=("${without_long[@]}")
 fi
 
 # Simulations and generated spreadsheets need no servers and have no real deadlines.
@@ -47,7 +48,8 @@ if [ "$length" = long ]; then
 	cgo=1
 	# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
 	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
-	simulation_runs+=(--and "${race[@]}" "${simulation_runs[@]}")
+	# The detector makes a simulation five times slower, so it repeats only the cases and seeds of make test.
+	simulation_runs+=(--and "${flags[@]}" "${race[@]}" "${without_long[@]}" -exec 'env -u WEIR_TEST_ALL_SEEDS nice' "${simulations[@]}")
 	# Only the detector needs cgo, so the programs that tests build share their packages with make build.
 	server_flags=("${flags[@]}" "${race[@]}" -exec 'env CGO_ENABLED=0')
 fi
