@@ -148,8 +148,8 @@ var OnDemand = []Description{
 			"placeholder such as `revoked` as an API key.",
 	},
 	{
-		Name:    "policies",
-		Error:   "A node has no policies, or skips one.",
+		Name:  "policies",
+		Error: "A node has no policies, or skips one.",
 		Warning: "A limit of 0 denies customers outright: it has no `match`, or holds [credits](policies.md#quota-then-credits) that no plan overflows to. " +
 			"Or a plan's overflow does not match that plan.",
 	},
