@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/weirhq/weir/internal/model/directory"
 )
@@ -52,11 +53,20 @@ func (u *Usage) totalLabelIn(texts []string) *Column {
 		label = slices.IndexFunc(texts, totalLabel.MatchString)
 	}
 
-	if !labelsFigures(texts, label) {
+	if label < 0 {
 		return nil
 	}
-	return columnAt(u.columns, label)
+
+	column := columnAt(u.columns, label)
+	firstWord, _, _ := strings.Cut(texts[label], " ")
+	isNoKey := column.holdsKeys() && (totalLabel.MatchString(texts[label]) || totalLabel.MatchString(firstWord))
+	if isNoKey || labelsFigures(texts, label) {
+		return column
+	}
+	return nil
 }
+
+func (c *Column) holdsKeys() bool { return c.Name == RawKeyColumn || c.Name == directory.KeyAttribute }
 
 // dropTotals removes the labelled rows that hold the sum of all others, or of those since the last
 // label. A customer can be called Sum, and their row looks the same in every other way.

@@ -190,7 +190,7 @@ func (u *Usage) readRow(t table, cells []string) {
 	row.Used, problem = parseAmount(amount, u.used.in(cells), u.commaMayBeDecimal)
 
 	if label := u.totalLabelIn(cells); label != nil {
-		mayBeCustomer := label.namesSubject() && label.Name != RawKeyColumn && label.Name != directory.KeyAttribute
+		mayBeCustomer := label.namesSubject() && !label.holdsKeys()
 		if !mayBeCustomer || amount.isFormula || u.used.in(cells) == "" {
 			u.skip(row.Number, label, holdsTotals)
 			return

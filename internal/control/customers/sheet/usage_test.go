@@ -49,7 +49,13 @@ func TestUsageIsReadFromOrdinarySheets(t *testing.T) {
 		})
 	}
 
-	assert.Equal(t, "[api-key:sk_1]5", usageOf(t, "api-key,used\nsk_1,5\nTotal,99"), "a total is never an API key")
+	for _, file := range []string{
+		"api-key,used\nsk_1,5\nTotal,99",
+		"api-key,used\nsk_1,5\nTotal usage,5",
+		"api-key,Company,used\nsk_1,Acme,5\nTotal,All customers,5",
+	} {
+		assert.Equal(t, "[api-key:sk_1]5", usageOf(t, file), "a total is never an API key")
+	}
 	assert.Equal(t, "[plan:pro tenant:10042]5", usageOf(t, "Tenant ID,Plan,Qty\n\"10,042\",pro,5"))
 	assert.Equal(t, "[customer:a]5", usageOf(t, "Kunde,Monat,Menge\na,Mai,5",
 		sheet.Mapping{Heading: "Kunde", Name: "customer"}, sheet.Mapping{Heading: "Monat"}, sheet.Mapping{Heading: "@C", Name: "used"}))
