@@ -95,6 +95,7 @@ type exportedRow struct {
 	End      time.Time `json:"end"`
 	Overage  int64     `json:"overage"`
 	Final    bool      `json:"final"`
+	ToReview bool      `json:"toReview"`
 }
 
 // newInvoiceJob has customers whose month ends in an hour, with an overage of 10, 20 and so on.
@@ -240,6 +241,15 @@ func TestTheInvoiceJobSendsEachChangeOnce(t *testing.T) {
 		require.NoError(t, j.runAfter(pause))
 	}
 	j.assertInvoices(map[string][]int64{"a March": {10}, "b March": {20, 25}, "a April": {5}})
+}
+
+func TestTheInvoiceJobCountsTheRowsToReview(t *testing.T) {
+	j := newInvoiceJob(t, "acme", "bolt")
+	j.rows[0].ToReview = true
+
+	out, err := j.command().CombinedOutput()
+	require.NoError(t, err)
+	assert.Contains(t, string(out), "1 to review, sent as they are; see weir usage include calls --period March --dry-run")
 }
 
 func TestRefusedCustomersHoldUpNoOtherInvoice(t *testing.T) {

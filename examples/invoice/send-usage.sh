@@ -45,6 +45,9 @@ read_usage() {
 		fail "the export failed, or warns that usage may be missing; nothing was sent"
 	fi
 
+	jq -r --arg meter "$meter" 'map(select(.toReview)) | group_by(.period)[]
+		| "send-usage: \(length) to review, sent as they are; see weir usage include \($meter) --period \(.[0].period) --dry-run"' "$state/rows" >&2
+
 	jq -c --slurpfile export "$state/rows" --rawfile answers "$state/answers" --arg meter "$meter" --arg since "$since" \
 		--argjson now "$now" --argjson watched $((35 * day)) '
 		def id: [.customer, .period] | tojson;
