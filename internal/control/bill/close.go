@@ -32,7 +32,7 @@ type Progress interface {
 // final row may have been invoiced, as after a rollback to a release without that amount, so it
 // stays.
 func (r *Row) awaitsClosing(closedUntil, now time.Time) bool {
-	return r.Planned == nil && r.Ended(now) && !r.Account.End.Before(closedUntil) && !r.Final(now)
+	return !r.Planned.closed() && r.Ended(now) && !r.Account.End.Before(closedUntil) && !r.Final(now)
 }
 
 // Run closes the periods that end, until ctx does.
@@ -71,6 +71,30 @@ func (b *Book) CloseFound(ctx context.Context, find func() ([]*Row, error)) erro
 		return err
 	}
 	return p.close(ctx, rows)
+}
+
+// Part stores the planned amounts of running periods, before their customer is deleted or loses their key.
+// The rows would otherwise go by their latest check, and lose an upgrade that followed it.
+func (b *Book) Part(ctx context.Context, rows []*Row) error {
+	rows = slices.DeleteFunc(rows, func(r *Row) bool { return r.Ended(time.Now()) })
+	if len(rows) == 0 || b.directory == nil {
+		return nil
+	}
+
+	limits, err := b.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	offers, err := limits.Offers(ctx, rows)
+	if err != nil {
+		return err
+	}
+
+	for i, r := range rows {
+		r.Planned = &offers[i].Planned
+		r.Planned.Parting = true
+	}
+	return b.storePlanned(ctx, rows, func(stored *Planned) bool { return !stored.closed() })
 }
 
 func (b *Book) closeSelected(ctx context.Context, s Selection, before time.Time) error {
@@ -112,7 +136,7 @@ func (p *Planner) close(ctx context.Context, rows []*Row) error {
 	if _, err := p.Plan(ctx, rows); err != nil {
 		return err
 	}
-	return p.book.storePlanned(ctx, rows, func(stored *Planned) bool { return stored == nil })
+	return p.book.storePlanned(ctx, rows, func(stored *Planned) bool { return !stored.closed() })
 }
 
 func (b *Book) storePlanned(ctx context.Context, rows []*Row, replaces func(stored *Planned) bool) error {

@@ -11,7 +11,8 @@
 // of a period that has ended. It does not depend on when they call. Each read works it out
 // (limits.go, planner.go), until the row is closed: a job stores it soon after the period's end,
 // and so does a change of the customer or an override that comes first (close.go). Revisions keep
-// the policies. A row has none if its period ended before a coordinator with this rule ran.
+// the policies. A row that loses its customer keeps the amount of that moment.
+// A row has none if its period ended before a coordinator with this rule ran.
 // After a restore, weir restore apply corrects what was stored without a lost change (replan.go).
 //
 // Checked is the highest amount under which a check was admitted. Nodes keep it in the record,

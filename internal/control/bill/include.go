@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/report"
@@ -44,9 +45,11 @@ func (b *Book) Include(ctx context.Context, c Correction, changed func(before, a
 	}
 
 	hasRows := false
+	hasPlanned := false
 	err = b.walkPeriod(ctx, s, func(rows []*Row) error {
 		hasRows = true
 		changes, err := c.changes(ctx, g, rows, &left)
+		hasPlanned = hasPlanned || slices.ContainsFunc(rows, func(r *Row) bool { return r.Planned != nil })
 		if err == nil && !c.DryRun {
 			err = b.saveInclusions(ctx, c, changes)
 		}
@@ -59,11 +62,19 @@ func (b *Book) Include(ctx context.Context, c Correction, changed func(before, a
 		}
 		return nil
 	})
-	if err == nil && !hasRows {
+
+	period := cmp.Or(c.Period, "the current period")
+	switch {
+	case err != nil:
+		return left, err
+	case !hasRows:
 		return left, fmt.Errorf("%w: meter %s has no such row in %s; check the customer and the period with weir usage export",
-			quota.ErrNotFound, c.Meter, cmp.Or(c.Period, "the current period"))
+			quota.ErrNotFound, c.Meter, period)
+	case c.Planned && !hasPlanned:
+		return left, fmt.Errorf("%w: planned: %s has no planned amount, as for any period that ended before the upgrade; give a customer and an amount",
+			quota.ErrInvalid, period)
 	}
-	return left, err
+	return left, nil
 }
 
 func (c Correction) validate() error {
@@ -125,9 +136,10 @@ func (c Correction) amountFor(r *Row, m *mistakes) (amount quota.Amount, selecte
 		return r.Included(), named || mistaken || r.ToReview(), nil
 	case !c.Planned:
 		return x.meant, mistaken, nil
-	case r.Planned == nil:
-		return amount, false, fmt.Errorf("%w: planned: %s has no planned amount, as for any period that ended before the upgrade; give a customer and an amount",
-			quota.ErrInvalid, r.Account.Period)
+	case r.Planned == nil: // billing days differ, so other rows of the period can have one
+		return amount, false, nil
+	case mistaken && x.meant.Less(r.least()): // the plan itself was mistyped
+		return x.meant, true, nil
 	case named:
 		return r.Planned.Amount, true, nil
 	}

@@ -117,6 +117,9 @@ func (l *Limits) offersTo(ctx context.Context, rows []*Row, owners []*directory.
 		}
 		offers[i] = l.offerOf(rows[i], quotas)
 		offers[i].Planned.At = now
+		if owner == nil && rows[i].keepsPartingPlan() {
+			offers[i].Planned.Plan = rows[i].Planned.Plan
+		}
 	}
 	return offers, nil
 }

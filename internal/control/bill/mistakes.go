@@ -17,7 +17,7 @@ import (
 // raisedMargin is how far the time of a change can be from the time at which a node applies it.
 const raisedMargin = 30 * time.Second
 
-// mistake says that a check ran under a limit that was certainly not meant.
+// mistake says that a check ran, or a period ended, under a limit that was certainly not meant.
 type mistake struct {
 	cause string
 	// policy is the one that was raised, if any.
@@ -83,7 +83,9 @@ func (b *Book) findMistakes(ctx context.Context, h history) (*mistakes, error) {
 // of reports whether a mistake has raised a row's amount.
 func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 	included := r.Included()
-	if !r.least().Less(included) {
+	byCheck := r.least().Less(included)
+	byEndedPlan := !byCheck && r.Inclusion == nil && r.Planned != nil && r.Ended(time.Now())
+	if !byCheck && !byEndedPlan {
 		return x, false, nil
 	}
 
@@ -91,14 +93,14 @@ func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 	if err != nil {
 		return x, false, err
 	}
-	x, found = m.afterRestore(r)
-	if !found {
-		x, found = h.afterRollback(r)
+	if byCheck {
+		x, found = m.inCheck(r, h)
+	} else {
+		x, found = h.inEndedPlan(r)
 	}
 	if !found {
 		return x, false, nil
 	}
-	x.meant = higher(x.meant, r.least())
 
 	// The latest check counts, unless the mistake has reached it.
 	if r.Record.Terms.At.After(x.ended.Add(raisedMargin)) {
@@ -112,6 +114,34 @@ func (m *mistakes) of(r *Row) (x mistake, found bool, err error) {
 
 	doubted, err := m.hadMore(r, x)
 	return x, !doubted, err
+}
+
+// inCheck finds the mistake that has let a check raise a row above its plan.
+func (m *mistakes) inCheck(r *Row, h meterHistory) (x mistake, found bool) {
+	x, found = m.afterRestore(r)
+	if !found {
+		x, found = h.afterRollback(r)
+	}
+
+	x.meant = higher(x.meant, r.least())
+	return x, found
+}
+
+// inEndedPlan finds the raise that has set a row's planned amount, and was taken back after the period's end.
+func (h meterHistory) inEndedPlan(r *Row) (mistake, bool) {
+	i := slices.IndexFunc(h.undone, func(u undoneRaise) bool { return u.endedWith(r) })
+	if i < 0 {
+		return mistake{}, false
+	}
+
+	raise := h.undone[i]
+	meant := raise.without(r, h.lasting)
+	if checked := r.checked(); checked.Less(r.Included()) { // no check ran under the raise
+		meant = higher(meant, checked)
+	}
+
+	cause := fmt.Sprintf("the period ended under a raise of %s that is taken back", raise.Policy)
+	return mistake{cause: cause, policy: raise.Policy, meant: meant, ended: raise.until}, true
 }
 
 // hadMore reports whether the audit log knows of a larger amount that the row's customer had on

@@ -53,7 +53,7 @@ type replanner struct {
 
 func (p *replanner) replan(ctx context.Context, rows []*Row) error {
 	// An amount that was stored earlier comes from the backup, and is right.
-	rows = slices.DeleteFunc(rows, func(r *Row) bool { return r.Planned == nil || !r.Planned.At.After(p.last) })
+	rows = slices.DeleteFunc(rows, func(r *Row) bool { return !r.Planned.closed() || !r.Planned.At.After(p.last) })
 	owners, err := p.running.owners(ctx, rows)
 	if err != nil {
 		return err

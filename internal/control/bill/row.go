@@ -32,6 +32,9 @@ type Planned struct {
 	At time.Time `json:"at"`
 	// Late says that it follows the latest check, since the row arrived after its period's end.
 	Late bool `json:"late,omitempty"`
+	// Parting says that it was stored in a running period, before the row lost its customer.
+	// It counts only while the row has neither a customer nor a later check.
+	Parting bool `json:"parting,omitempty"`
 }
 
 // Inclusion is an admin's amount. Only the ledger has it.
@@ -96,6 +99,14 @@ func (r *Row) Ended(now time.Time) bool { return !r.Account.End.IsZero() && !r.A
 func (r *Row) Final(now time.Time) bool {
 	expiry, expires := r.Account.Expires()
 	return expires && now.After(expiry.Add(reportMargin))
+}
+
+// closed reports whether the stored planned amount is that of the period's end.
+func (p *Planned) closed() bool { return p != nil && !p.Parting }
+
+// keepsPartingPlan reports whether a row without a customer goes by its stored planned amount.
+func (r *Row) keepsPartingPlan() bool {
+	return r.Planned != nil && r.Planned.Parting && !r.Record.Terms.At.After(r.Planned.At)
 }
 
 func (r *Row) setByAdmin() bool { return r.Inclusion != nil && r.Included() == r.Inclusion.Amount }

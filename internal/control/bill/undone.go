@@ -93,6 +93,20 @@ func (u undoneRaise) explains(r *Row, lasting []pastLimit) bool {
 	return included == u.Amount || (included.Less(u.Amount) && bounded)
 }
 
+// endedWith reports whether the raise has set the planned amount of a row whose period is over.
+func (u undoneRaise) endedWith(r *Row) bool {
+	if !u.from.Before(r.Account.End) || u.until.Before(r.Account.End) {
+		return false
+	}
+
+	// A hard quota beside the soft one bounds the planned amount.
+	inPlan := func(policy string) bool {
+		return slices.ContainsFunc(r.latest(), func(p quota.Plan) bool { return p.Policy == policy })
+	}
+	bounded := r.Planned.Policy != u.Policy && inPlan(u.Policy) && inPlan(r.Planned.Policy) && r.Planned.Less(u.Amount)
+	return r.Planned.Plan == u.Plan || bounded
+}
+
 // without returns the most that the policy was meant to include in a row's period.
 func (u undoneRaise) without(r *Row, lasting []pastLimit) quota.Amount {
 	amount := u.meant

@@ -65,6 +65,11 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 	if err := s.closePeriods(ctx, id, who.keys); err != nil {
 		return d, err
 	}
+	if r.Customer != nil {
+		if err := s.partFromRows(ctx, valuesOfCustomer(id, who.keys)); err != nil {
+			return d, err
+		}
+	}
 	var overrides []string
 	if how.keepOverrides {
 		err = s.eachOverride(ctx, rules, who, func(o quota.Override) error {

@@ -2,6 +2,7 @@ package plans_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -259,6 +260,94 @@ func TestAnEndedPeriodKeepsItsPlannedAmount(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestARowThatLosesItsCustomerKeepsItsPlannedAmount(t *testing.T) {
+	key := keyhash.Of("sk_live_8f14e45fceea167a")
+	deleteAcme := func(c *company) {
+		_, err := c.Customers.Delete(c.t.Context(), "acme", false, customers.Author{})
+		require.NoError(c.t, err)
+	}
+	const upgraded = "0 over 6000, planned 6000"
+
+	for name, test := range map[string]struct {
+		attribute, who string
+		play           func(*company)
+		want           string
+	}{
+		"a deletion":        {"customer", "acme", deleteAcme, upgraded},
+		"a deletion by key": {"apiKey", key.Hex(), deleteAcme, upgraded},
+		"a removed key": {"apiKey", key.Hex(), func(c *company) {
+			_, err := c.Customers.RemoveKey(c.t.Context(), "acme", key.Hex(), 0, customers.Author{})
+			require.NoError(c.t, err)
+		}, upgraded},
+		"a customer who returns": {"customer", "acme", func(c *company) {
+			deleteAcme(c)
+			c.subscribe("acme", "payg")
+		}, "3000 over 1000, planned 1000"},
+		"a later check": {"customer", "acme", func(c *company) {
+			deleteAcme(c)
+			time.Sleep(time.Hour)
+			c.use("payg", 1, "acme")
+		}, "3001 over 1000, planned 1000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				c := newCompany(t, control.InMemory(), test.attribute, "month")
+				c.set(directory.Edit{ID: "acme", Keys: []directory.Key{{Hash: key}}})
+				c.use("payg", 4000, test.who)
+				c.subscribe("acme", "pro")
+				c.override("pro", test.who, 6000)
+
+				test.play(c)
+				assert.Equal(t, []string{test.want}, c.bills())
+				c.closeAfter(time.Until(february.Add(2 * time.Minute)))
+				c.subscribe("acme", "free")
+				c.closeAfter(40 * day)
+				assert.Equal(t, []string{test.want}, c.bills())
+			})
+		})
+	}
+}
+
+func TestATypoThatOutlastsThePeriodIsACertainMistake(t *testing.T) {
+	for name, correction := range map[string]bill.Correction{"plain": {}, "planned": {Planned: true}} {
+		t.Run(name, func(t *testing.T) {
+			monthly(t, func(t *testing.T, c *company) {
+				c.use("payg", 4000, "quiet", "busy")
+				time.Sleep(time.Until(february.Add(-time.Hour)))
+				c.apply("payg", 10_000)
+				c.use("payg", 1, "busy")
+				c.closeAfter(10 * time.Hour)
+
+				const warning = "the period ended under a raise of payg that is taken back"
+				assert.Equal(t, 2, strings.Count(c.apply("payg", 1000), warning))
+				_, warnings := c.export()
+				assert.Equal(t, 2, strings.Count(strings.Join(warnings, "\n"), warning))
+
+				correction.Period = "month:2000-01"
+				assert.Equal(t, 2, c.include(correction))
+				assert.Equal(t, []int64{3001, 3000}, c.overages())
+			})
+		})
+	}
+}
+
+func TestARowWithoutAPlannedAmountHoldsUpNoCorrection(t *testing.T) {
+	monthly(t, func(t *testing.T, c *company) {
+		c.use("payg", 4000, "before the upgrade")
+		c.subscribe("acme", "pro")
+		c.use("pro", 3000, "acme")
+		c.subscribe("acme", "payg")
+
+		time.Sleep(time.Until(february.Add(time.Second)))
+		c.subscribe("acme", "free") // closes only acme's row
+		c.closeAfter(25 * time.Hour)
+		require.Equal(t, []string{"0 over 5000, planned 1000, to review", "3000 over 1000"}, c.bills())
+
+		assert.Equal(t, 1, c.include(bill.Correction{Period: "month:2000-01", Planned: true}))
+		assert.Equal(t, []int64{2000, 3000}, c.overages())
+	})
 }
 
 func TestAPolicyCountsAsItWasAtThePeriodsEnd(t *testing.T) {

@@ -141,6 +141,7 @@ func (l *life) setBillingCalendar(tenant string, c calendar) {
 // deleteCustomer must remove keys and overrides, and leave the bills.
 func (l *life) deleteCustomer(tenant string) {
 	l.tell("%s is deleted", tenant)
+	l.oracle.noteDeletion(tenant, l.presentPlans(), time.Now())
 	used, _ := l.oracle.usedBy(tenant)
 	for _, id := range slices.Sorted(maps.Keys(l.oracle.limits)) {
 		if len(l.oracle.removeOverrides(tenant, id, time.Now(), func(override) bool { return true })) > 0 {

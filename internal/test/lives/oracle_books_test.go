@@ -28,6 +28,8 @@ type account struct {
 	seen            []seenTerms
 	// atEnd is nil while the period runs.
 	atEnd *agreement
+	// atDeletions has what was agreed just before each deletion of the customer during the period.
+	atDeletions []*agreement
 	// admitted says that a check has passed, perhaps at no cost.
 	admitted bool
 	// zones are those in which the days of credits may be counted: the customer's, at each check and correction.

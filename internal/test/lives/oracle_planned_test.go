@@ -48,6 +48,27 @@ func (o *oracle) endPeriods(plans map[string]string, lost bool, now time.Time) {
 	}
 }
 
+// noteDeletion must precede the deletion of a customer, whose running periods then keep their plan.
+func (o *oracle) noteDeletion(tenant string, plans map[string]string, now time.Time) {
+	for _, a := range o.accounts {
+		if a.tenant == tenant && (a.period.end.IsZero() || now.Before(a.period.end)) {
+			a.atDeletions = append(a.atDeletions, o.agreement(plans, now))
+		}
+	}
+}
+
+// partingAmounts returns those that an account may keep while its customer is not in the directory.
+// A later check, a report that was still due or a restore can each end that.
+func (a *account) partingAmounts(latest terms, plans map[string]string) (amounts []int64) {
+	if _, listed := plans[a.tenant]; listed {
+		return nil
+	}
+	for _, g := range a.atDeletions {
+		amounts = append(amounts, g.lastCall(a, latest))
+	}
+	return amounts
+}
+
 // lateReport is how long a period's first usage can take to arrive, with an outage of the
 // coordinator.
 const lateReport = 3 * time.Minute
@@ -56,10 +77,10 @@ const lateReport = 3 * time.Minute
 // of its checks only after the period's end, when nothing but a check tells the plan.
 func (o *oracle) plannedAmounts(a *account, latest terms, plans map[string]string, now time.Time) []int64 {
 	if a.atEnd == nil {
-		return []int64{o.agreement(plans, now).lastCall(a, latest)}
+		return append([]int64{o.agreement(plans, now).lastCall(a, latest)}, a.partingAmounts(latest, plans)...)
 	}
 
-	amounts := []int64{a.atEnd.lastCall(a, latest)}
+	amounts := append([]int64{a.atEnd.lastCall(a, latest)}, a.partingAmounts(latest, a.atEnd.plans)...)
 	for _, other := range offers {
 		if a.atEnd.lost && other.meter == a.meter && other.plan != "" {
 			amounts = append(amounts, a.atEnd.planTerms(a.tenant, other.plan, a.atEnd.at).included())
