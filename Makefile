@@ -133,5 +133,5 @@ images: ## build the images the tests run, from Debian packages
 image: build ## package bin/weir as the local image weir:dev
 	tar -c -C bin weir -C ../deploy/images/weir prebuilt.Dockerfile | docker build -f prebuilt.Dockerfile -t weir:dev -
 
-clean: ## remove bin/ and dist/
-	rm -rf bin dist
+clean: ## remove bin/, dist/ and the cached test binaries
+	rm -rf bin dist "$${XDG_CACHE_HOME:-$$HOME/.cache}/weir/linked"
