@@ -2,7 +2,8 @@
 # clients.sh lint|test|bench works on the Python and TypeScript clients. Further arguments go to `go test`.
 # For bench, ROWS=TABLE/APP selects rows by regular expressions, as in ROWS=flood/Go, ROWS=speed or ROWS=/Flask.
 # clients.sh dist [PYTHON_VERSION NPM_VERSION] writes their packages to dist/, by default with the versions in their sources.
-# clients.sh compat DIR checks them, and the server, against the clients of the release whose source is in DIR.
+# clients.sh compat DIR [without-suites] checks them against the clients of the release whose source is in DIR,
+# and runs the test suites of those against the server.
 # It needs Python 3.11 and Node.js 20 or later, and installs pinned tools into a temporary copy of clients/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -59,10 +60,14 @@ node_versions() {
 
 task_compat() {
 	source=${1:?name the directory of a release}
-	local frameworks=()
-	[ ! -e "$source/clients/python/tests/test_middleware.py" ] || frameworks=(fastapi uvicorn flask django gunicorn)
+	local scope=${2:-} frameworks=()
+	[[ $scope =~ ^(without-suites)?$ ]] || { echo "clients: after the directory, give without-suites or nothing" >&2 && exit 2; }
+	if [ -d "$source/clients/python/src/weir/django" ]; then # upgrade_python_app needs them too
+		frameworks=(fastapi uvicorn flask django gunicorn djangorestframework gevent)
+	elif [ -z "$scope" ]; then
+		frameworks=(fastapi uvicorn flask django gunicorn)
+	fi
 	[ ! -e "$source/clients/python/src/weir/_reader.py" ] || frameworks+=(httptools)
-	[ ! -d "$source/clients/python/src/weir/django" ] || frameworks+=(djangorestframework gevent)
 	prepare flit_core pytest griffelib==2.3.0 "${frameworks[@]}"
 	# The released sources and tests do not change, so checking their types would find nothing.
 	sed -i.bak 's/"strict": true/&, "noCheck": true/' "$typescript/tsconfig.json"
@@ -74,10 +79,12 @@ task_compat() {
 	cp "$checks/client_api.ts" "$api"
 	(cd "$typescript" && npx tsc --noEmit --strict --skipLibCheck --module NodeNext --types node api/client_api.ts) || status=1
 
-	# The test of the OpenAPI document refuses new fields, which a client ignores.
 	install_packages
-	NODE_OPTIONS=--import=$PWD/$checks/keep_requests.mjs PYTEST_ADDOPTS=--ignore=tests/test_openapi.py \
-		go test -tags interop -vet=off -count=1 -run TestInteropClientSuites ./clients || status=1
+	if [ -z "$scope" ]; then
+		# The test of the OpenAPI document refuses new fields, which a client ignores.
+		NODE_OPTIONS=--import=$PWD/$checks/keep_requests.mjs PYTEST_ADDOPTS=--ignore=tests/test_openapi.py \
+			go test -tags interop -vet=off -count=1 -run TestInteropClientSuites ./clients || status=1
+	fi
 	upgrade_python_app || status=1
 	[ ! -e "$typescript/tsconfig.cjs.json" ] || upgrade_node_apps || status=1 # from 0.8.0 on
 	return $status

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # compat.sh COMMIT... [go test flags]: fails if the working tree breaks users of those releases.
 # docs/testing.md lists the checks. Each one runs even if an earlier one failed.
-# MIXED=ends runs mixed clusters only for the first and the last two releases.
+# MIXED=ends runs mixed clusters, and the test suites of released clients, only for the oldest and the newest release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/need.sh
@@ -48,6 +48,9 @@ protos() {
 		"input_config": {"version": "v1", "breaking": {"use": ["FILE"]}}}'
 }
 
+# leaves_out OLDEST succeeds if MIXED=ends spares $release a costly check, which exists since OLDEST.
+leaves_out() { [[ $MIXED == ends && $release != "$1" && $release != "${releases[-1]}" ]]; }
+
 binaries() {
 	[ -e "$tmp/weir-$release" ] || build_release "$release" "$tmp/weir-$release" || return
 	local tags=compat migrations=("$source"/migrations/*.sql)
@@ -62,16 +65,24 @@ binaries() {
 
 	# Flags, routes and stored data are checked for every release.
 	local tests=.
-	if [[ $MIXED == ends && $i -gt 0 && $i -lt $((${#releases[@]} - 2)) ]]; then
+	if leaves_out "${releases[0]}"; then
 		tests='^TestReleased|Survive(An)?Upgrade'
 	fi
 	CI=true go test -run "$tests" -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
 		-args -released "$tmp/weir-$release" -schema "$schema" -current "$PWD/bin/test/weir"
 }
 
-clients() { scripts/clients.sh compat "$source"; }
+clients() {
+	: "${oldest_clients:=$release}"
+	if leaves_out "$oldest_clients"; then
+		scripts/clients.sh compat "$source" without-suites
+	else
+		scripts/clients.sh compat "$source"
+	fi
+}
 
 status=0
+oldest_clients=
 
 # check NAME [ARGUMENT...] runs one check against $release.
 check() {
