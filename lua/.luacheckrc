@@ -21,12 +21,12 @@ local offers = {
   },
   common = {'now', 'discard', 'finite', 'integer', 'fraction'},
   life = {'shard_life'},
-  take = {'take', 'replies', 'i', 'fits', 'now', 'life', 'key', 'args', 'kind', 'capacity', 'cost', 'own', 'next_at'},
+  take = {'take', 'i', 'fits', 'key', 'args', 'kind', 'capacity', 'cost', 'own', 'next_at'}, -- or take_one
   take_value = {'MAX_EXACT', 'EPSILON', 'value', 'price'},
-  take_quota = {'f'},
+  take_quota = {'f', 'life'},
   routine = {
-    'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM', 'ACCOUNT_WORDS', 'routine_flags',
-    'fits_allowance',
+    'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'ROUTINE', 'QUEUED', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM',
+    'ACCOUNT_WORDS', 'is_queued', 'fits_allowance',
   },
   record_claim = {'claim'},
   record_read = {'read_fields'},
@@ -91,11 +91,12 @@ files['visit_roles.lua'].globals = {'b', 'result'}
 files['visit.lua'].globals = {'b', 'result'}
 files['record_check.lua'].globals = {'check'}
 
--- take.lua declares its names for the files that go inside it. A step leaves its loop in the first pass.
+-- take.lua and take_one.lua declare their names for the files of each kind. A step leaves its loop in the first pass.
 table.insert(files['take_value.lua'].ignore, '311/value')
 files['take.lua'] = {ignore = {'211', '212'}}
+files['take_one.lua'] = {ignore = {'211'}}
 for _, step in ipairs({'value', 'bucket', 'home', 'part', 'quota', 'note', 'rules'}) do
   local options = files['take_' .. step .. '.lua']
-  options.globals = {'replies', 'now', 'life'}
+  options.globals = {'now', 'life'}
   table.insert(options.ignore, '51[12]')
 end

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -19,11 +20,19 @@ type Command struct {
 	Args   []any
 }
 
-// takeByRules is take.lua without the steps that repeat a rule.
-var takeByRules = strings.NewReplacer(
-	takeValueLua, "", takeBucketLua, "", takeHomeLua, "", takePartLua, "",
-	takeQuotaLua, strings.Split(takeQuotaLua, "\nrepeat\n")[0],
-).Replace(takeSource(allKinds))
+// byRules has each script without the steps that repeat a rule, by the hash of the whole script.
+var byRules = sync.OnceValue(func() map[any]string {
+	withoutSteps := strings.NewReplacer(
+		takeValueLua, "", takeBucketLua, "", takeHomeLua, "", takePartLua, "",
+		takeQuotaLua, strings.Split(takeQuotaLua, "\nrepeat\n")[0],
+	)
+
+	scripts := map[any]string{}
+	for hash, source := range sources {
+		scripts[hash] = withoutSteps.Replace(source)
+	}
+	return scripts
+})
 
 //go:embed testdata/take-0.9.0.lua
 var releasedTake string
@@ -31,7 +40,7 @@ var releasedTake string
 // TakeCommands returns the command that the store sends for a group, and the same without the steps.
 func TakeCommands(entries []quota.Entry, checks ...*home.Check) [2]Command {
 	sent := appendTake(nil, entries, checks)
-	return [2]Command{{sources[sent[1]], sent[2:]}, {takeByRules, sent[2:]}}
+	return [2]Command{{sources[sent[1]], sent[2:]}, {byRules()[sent[1]], sent[2:]}}
 }
 
 // UpdateCommands is TakeCommands for an update.
@@ -53,9 +62,9 @@ func (s *Store) TakeByRules(ctx context.Context, entries []quota.Entry, checks [
 func (s *Store) TakeAsReleased(ctx context.Context, entries []quota.Entry, checks []*home.Check) ([]quota.Result, error) {
 	args := appendKeys(nil, entries)
 	for i, e := range entries {
-		const beforeKind = 4
-		current := appendTake(nil, entries[i:i+1], checks[i:i+1])[beforeKind:]
-		switch current[0] {
+		k := kindOf(&e, checks[i])
+		current := appendLimit([]any{kinds[k].name}, k, &e, checks[i])
+		switch kinds[k].name {
 		case "bucket", "tracked":
 			args = append(args, "bucket", e.Capacity, e.Cost, e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions)
 		case "follow":

@@ -103,7 +103,8 @@ function check.quota(key, limit, cost, at)
   local routine = has_terms and r.compared and r.agreed > 0 and r.others == r.former and r.void == 0
   local sync_has_begun = trust >= SYNCED or (trust == FRESH and r.spent > cost) -- a second check syncs at once
   local claims = charge.claim and has_terms and sync_has_begun and not routine
-  if routine then flags = flags + routine_flags(r.spent + r.returned, r.synced, r.reported) end
+  if routine then flags = flags + ROUTINE end
+  if routine and is_queued(r.spent + r.returned, r.synced, r.reported) then flags = flags + QUEUED end
   if charge.new_terms then flags = flags + NEW_TERMS end
   if uncompared then flags = flags + UNCOMPARED end
   if uncompared and has_room and r.doubt == 'lowered' then flags = flags + OUTDATED end

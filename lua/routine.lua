@@ -22,10 +22,9 @@ local function fits_allowance(cost, left, unagreed, regions)
   return (unagreed + cost) * regions <= left + unagreed
 end
 
--- Returns the flags of a routine record; see report.IsRoutine. changes is its writer's spent + returned.
--- While both marks are -1, no node may have the record queued.
-local function routine_flags(changes, synced, reported)
+-- Reports whether a node has queued a routine record; see report.IsRoutine. changes is its writer's
+-- spent + returned. While both marks are -1, no node may have the record queued.
+local function is_queued(changes, synced, reported)
   local marked = math.max(tonumber(synced) or 0, tonumber(reported) or 0)
-  if marked >= 0 and marked < changes then return ROUTINE + QUEUED end
-  return ROUTINE
+  return marked >= 0 and marked < changes
 end

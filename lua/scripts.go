@@ -2,7 +2,6 @@ package lua
 
 import (
 	_ "embed" // for the scripts
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -63,6 +62,8 @@ var (
 	takeRulesLua string
 	//go:embed take.lua
 	takeLua string
+	//go:embed take_one.lua
+	takeOneLua string
 	//go:embed turn.lua
 	turnLua string
 	//go:embed lend.lua
@@ -86,6 +87,7 @@ var (
 	sources = map[any]string{}
 
 	takeSHA         = registerTakes()
+	takeOneSHA      = registerSingleTakes()
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeLua + homeValueLua + visitArgumentsLua + visitRolesLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
@@ -95,49 +97,6 @@ var (
 	correctSHA      = register(lifeLua + commonLua + recordReadLua + recordLua + recordEditLua + recordClaimLua + correctLua)
 	markSHA         = register(markLua)
 )
-
-// kinds is a set of the kinds of take.lua, apart from bucket and note, which are always there.
-type kinds uint8
-
-const (
-	partKinds kinds = 1 << iota
-	setKind
-	quotaKind
-
-	allKinds = partKinds | setKind | quotaKind
-)
-
-// takeSource returns take.lua with the files of some kinds: first their steps, then their rules.
-// The others would cost a call nothing, but a new server is sent the script with every call in flight.
-func takeSource(k kinds) string {
-	bucketRules := commonLua + bucketLua + bucketCheckLua + takeRulesLua
-	files := []string{
-		"-- <bucket>", takeValueLua + takeBucketLua + bucketRules,
-		"-- <note>", takeNoteLua,
-	}
-
-	if k&partKinds != 0 {
-		followRules := commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + takeRulesLua
-		files = append(files, "-- <tracked>", takeValueLua+takePartLua+bucketRules)
-		files = append(files, "-- <follow>", takeValueLua+takeHomeLua+takePartLua+followRules)
-	}
-	if k&setKind != 0 {
-		files = append(files, "-- <set>", commonLua+setLua+takeRulesLua)
-	}
-	if k&quotaKind != 0 {
-		quotaRules := commonLua + recordLua + recordClaimLua + recordCheckLua + takeRulesLua
-		files = append(files, "-- <quota>", lifeLua+routineLua+recordReadLua+takeQuotaLua+quotaRules)
-	}
-	return strings.NewReplacer(files...).Replace(takeLua)
-}
-
-// registerTakes returns the hash of take.lua for each set of kinds.
-func registerTakes() (hashes [allKinds + 1]any) {
-	for k := range allKinds + 1 {
-		hashes[k] = register(takeSource(k))
-	}
-	return hashes
-}
 
 // register returns a script's hash as a command argument, so that no call allocates for it.
 func register(source string) any {

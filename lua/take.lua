@@ -1,6 +1,6 @@
--- Takes from every limit of a request, or from none. docs/design/scripts.md explains the layout.
+-- Takes from every limit of a group, or from none. docs/design/scripts.md explains the layout.
 --
--- KEYS  one per limit, all different and in one hash slot
+-- KEYS  one per limit, all different and in one hash slot; take_one.lua is for a single one
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
 --   bucket   refill per us, ttl
 --   tracked  refill per us, share, regions, the share to store in billionths or empty, ttl
@@ -11,7 +11,7 @@
 --   note     ttl, text
 --   A ttl is in ms. That of a bucket is its time to refill completely.
 --
--- Returns a list with a reply for each key, or the reply of a single key. In full, a reply is a list
+-- Returns a list with a reply for each key. In full, a reply is a list
 -- of what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
 --   bucket, tracked  total, unreported, report, 0
 --   follow           total, unreported, report, the words "role due home" (see check.follow)
@@ -22,14 +22,13 @@
 -- Numbers of tokens and members of buckets and sets are encoded by fraction() in common.lua.
 -- A list is costly, so the steps have shorter replies for a cost that fits.
 local replies = {0, 0} -- allocated at once for a plan's two limits
+local take
 
--- Decides the limits from KEYS[i] on, and reports whether all limits fit. Each call reads its limit,
--- calls take for the others, and only then writes, so its locals are all the state that it needs.
+-- Returns the reply for KEYS[i], and whether all limits fit. It reads its limit, calls take for the
+-- later ones, and only then writes, so its locals are all the state that it needs.
 -- fits says whether the earlier limits fit. now and life are nil until a step has read them.
-local function take(i, at, fits, now, life)
+local function decide(i, at, fits, now, life)
   local key = KEYS[i]
-  if not key then return fits end
-
   local args = ARGV -- a local is faster to read
   local kind = args[at]
   local capacity = args[at + 1] + 0
@@ -58,5 +57,14 @@ local function take(i, at, fits, now, life)
   end
 end
 
+-- Decides the limits from KEYS[i] on, and reports whether all limits fit.
+function take(i, at, fits, now, life)
+  if not KEYS[i] then return fits end
+
+  local reply, all_fit = decide(i, at, fits, now, life)
+  replies[i] = reply
+  return all_fit
+end
+
 take(1, 1, true)
-return KEYS[2] and replies or replies[1]
+return replies

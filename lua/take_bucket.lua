@@ -37,6 +37,5 @@ repeat
     end
   end
 
-  replies[i] = wait == 0 and rest or {rest, wait, 0, 0, 0, 0}
-  return all_fit
+  return wait == 0 and rest or {rest, wait, 0, 0, 0, 0}, all_fit
 until true

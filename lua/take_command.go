@@ -4,10 +4,11 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 )
 
-// This file builds the calls of take.lua and turn.lua, whose headers list the arguments.
+// This file builds the calls of take.lua, take_one.lua and turn.lua, whose headers list the arguments.
 
 // maxTTLMillis bounds the TTL of a bucket that never refills.
 const maxTTLMillis = 1e12
@@ -40,36 +41,63 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 		return appendTurn(args, entries)
 	}
 
+	if len(entries) == 1 {
+		k := kindOf(&entries[0], checks.of(0))
+		args = appendKeys(append(args, "evalsha", takeOneSHA[k]), entries)
+		return appendLimit(args, k, &entries[0], checks.of(0))
+	}
+
 	script := len(args) + 1
 	args = appendKeys(append(args, "evalsha", nil), entries)
 
-	var used kinds
+	var used branches
 	for i := range entries {
-		e := &entries[i]
-		switch c := checks.of(i); {
-		case c != nil:
-			used |= partKinds
-			args = append(args, "follow", argument(e.Capacity), argument(e.Cost))
-			args = append(appendFollow(args, e.Refill, e.Tracking, &c.Terms), millisToFill(c.Capacity, c.Refill))
-		case e.Quota != nil:
-			used |= quotaKind
-			args = appendQuota(args, e)
-		case e.Note != "":
-			args = append(args, "note", argument(e.Capacity), argument(e.Cost), millisToFill(e.Capacity, e.Refill), e.Note)
-		case e.Window > 0:
-			used |= setKind
-			args = append(args, "set", argument(e.Capacity), argument(e.Cost), e.Window.Microseconds(), e.Member, e.LockFor.Microseconds())
-		case e.Tracking.Enabled():
-			used |= partKinds
-			args = append(args, "tracked", argument(e.Capacity), argument(e.Cost), e.Refill/1e6)
-			args = append(args, e.Tracking.Share, e.Tracking.Regions, shareArgument(e.Tracking), millisToFill(e.Capacity, e.Refill))
-		default:
-			args = append(args, "bucket", argument(e.Capacity), argument(e.Cost), e.Refill/1e6, millisToFill(e.Capacity, e.Refill))
-		}
+		k := kindOf(&entries[i], checks.of(i))
+		used |= kinds[k].needs
+		args = append(args, &kinds[k].name) // a pointer needs no allocation
+		args = appendLimit(args, k, &entries[i], checks.of(i))
 	}
 
 	args[script] = takeSHA[used]
 	return args
+}
+
+func kindOf(e *quota.Entry, c *home.Check) kind {
+	switch {
+	case c != nil:
+		return followKind
+	case e.Quota != nil:
+		return quotaKind
+	case e.Note != "":
+		return noteKind
+	case e.Window > 0:
+		return setKind
+	case e.Tracking.Enabled():
+		return trackedKind
+	}
+	return bucketKind
+}
+
+// appendLimit appends the arguments that follow a limit's kind.
+func appendLimit(args []any, k kind, e *quota.Entry, c *home.Check) []any {
+	if k == quotaKind {
+		return appendQuota(args, e)
+	}
+
+	args = append(args, argument(e.Capacity), argument(e.Cost))
+	switch k {
+	case followKind:
+		return append(appendFollow(args, e.Refill, e.Tracking, &c.Terms), millisToFill(c.Capacity, c.Refill))
+	case noteKind:
+		return append(args, millisToFill(e.Capacity, e.Refill), e.Note)
+	case setKind:
+		return append(args, e.Window.Microseconds(), e.Member, e.LockFor.Microseconds())
+	case trackedKind:
+		args = append(args, e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions, shareArgument(e.Tracking))
+		return append(args, millisToFill(e.Capacity, e.Refill))
+	default:
+		return append(args, e.Refill/1e6, millisToFill(e.Capacity, e.Refill))
+	}
 }
 
 func appendKeys(args []any, entries []quota.Entry) []any {
@@ -82,7 +110,7 @@ func appendKeys(args []any, entries []quota.Entry) []any {
 
 func appendQuota(args []any, e *quota.Entry) []any {
 	q := e.Quota
-	args = append(args, "quota", q.Account.Limit-q.Wanted.Held, argument(e.Cost), q.Regions, quotaMode(q), accountTerms(&q.Account))
+	args = append(args, q.Account.Limit-q.Wanted.Held, argument(e.Cost), q.Regions, quotaMode(q), accountTerms(&q.Account))
 	args = appendTerms(args, &q.Terms)
 	if !q.Terms.Known() {
 		return append(args, "", false, accountWords(q, false))

@@ -2,7 +2,7 @@
 -- Follows take_value.lua; the rules are in home_check.lua.
 -- If the cost fits, the reply is the billionths left.
 repeat
-  if not (value and cost > 0 and value:find(' h ', 1, true)) then break end
+  if not (value and cost > 0 and value:find('h', 1, true)) then break end -- cheaper than the pattern
   local whole = args[own + 3] * 1e9
   local rate = args[own + 4] * 1e9
   local voters_now = args[own + 5]
@@ -41,6 +41,5 @@ repeat
   end
 
   local HOME_NO_ROUND_DUE = 'h 0'
-  replies[i] = wait == 0 and left or {left, wait, 0, 0, 0, HOME_NO_ROUND_DUE}
-  return all_fit
+  return wait == 0 and left or {left, wait, 0, 0, 0, HOME_NO_ROUND_DUE}, all_fit
 until true

@@ -3,8 +3,7 @@
 local note = redis.pcall('GET', key)
 if type(note) == 'string' then
   local wait = cost > 0 and -1 or 0
-  replies[i] = {0, wait, note, 0, 0, 0}
-  return take(i + 1, next_at, fits and wait == 0, now, life)
+  return {0, wait, note, 0, 0, 0}, take(i + 1, next_at, fits and wait == 0, now, life)
 end
 
 local all_fit = take(i + 1, next_at, fits, now, life)
@@ -15,5 +14,4 @@ if stores then
   redis.call('SET', key, text, 'PX', ttl)
 end
 
-replies[i] = stores and 0 or 1e9
-return all_fit
+return stores and 0 or 1e9, all_fit

@@ -86,8 +86,7 @@ repeat
     if until_full > 0 and redis.call('PTTL', key) + 1 < until_full then
       redis.call('PEXPIRE', key, ('%d'):format(math.min(until_full + 1, ttl)))
     end
-    replies[i] = {left + 0.5, 0, total + 0.5, unreported + 0.5, 0, 0}
-    return false
+    return {left + 0.5, 0, total + 0.5, unreported + 0.5, 0, 0}, false
   end
 
   if paused_until > 0 then -- as expires_at in home_value.lua
@@ -108,7 +107,8 @@ repeat
   end
   redis.call('PSETEX', key, ttl, written)
 
+  if report == 0 then return written, all_fit end
+
   local PART_NO_ROUND_DUE = 'p 0'
-  replies[i] = report == 0 and written or {left, 0, total, unreported, report + 0.5, follows and PART_NO_ROUND_DUE or 0}
-  return all_fit
+  return {left, 0, total, unreported, report + 0.5, follows and PART_NO_ROUND_DUE or 0}, all_fit
 until true

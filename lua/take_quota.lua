@@ -19,7 +19,7 @@ repeat
   local spent = 0
   local returned = 0
   local unagreed = 0
-  local checked = 0
+  local checked = f[13] or ''
   local writer = f[9]
   local flags
 
@@ -33,13 +33,13 @@ repeat
     -- Most counts are 0, and parsing is slow.
     spent = tonumber(f[2])
     returned = f[3] == '0' and 0 or tonumber(f[3])
-    checked = tonumber(f[13])
     local former = f[4] == '0' and 0 or tonumber(f[4])
     local credit = f[5] == '0' and 0 or tonumber(f[5])
     local agreed = f[6] == '0' and 0 or tonumber(f[6])
-    local readable = spent and returned and checked and former and credit and agreed
-      and (spent + returned + checked + former + credit + agreed) * 0 == 0
-    if not readable then break end
+    local readable = spent and returned and former and credit and agreed
+      and (spent + returned + former + credit + agreed) * 0 == 0
+    local comparable = #checked == #time -- as texts, which saves parsing them
+    if not (readable and comparable) then break end
 
     left = capacity + credit + returned - former - spent
     unagreed = former + spent - agreed
@@ -49,7 +49,7 @@ repeat
     local reported = f[16]
     local wants_claim = args[own + 6] == '1'
     if not uncompared and agreed > 0 then
-      flags = COMPARED + routine_flags(spent + returned, synced, reported)
+      flags = COMPARED + ROUTINE + (is_queued(spent + returned, synced, reported) and QUEUED or 0)
     elseif not uncompared or mode == 'cautious' or wants_claim then
       break
     elseif uncompared == '1' then
@@ -76,7 +76,7 @@ repeat
 
   local spent_text = ('%d'):format(spent)
   if spends and writer then
-    redis.call('HSET', key, 's', spent_text, 'm', time + 0 >= checked and time or f[13])
+    redis.call('HSET', key, 's', spent_text, 'm', time >= checked and time or checked)
   elseif spends then -- as create_record
     local final, ttl, customer, region = args[own + 7]:match(ACCOUNT_WORDS)
     local clock = redis.call('TIME')
@@ -89,6 +89,5 @@ repeat
 
   local balance = ('%d %d %d '):format(left, unagreed, flags)
   local returned_text = returned == 0 and '0' or ('%d'):format(returned)
-  replies[i] = balance .. spent_text .. ' ' .. returned_text .. ' ' .. (writer or '')
-  return all_fit
+  return balance .. spent_text .. ' ' .. returned_text .. ' ' .. (writer or ''), all_fit
 until true

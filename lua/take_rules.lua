@@ -4,5 +4,4 @@ local wait, finish = check[kind](key, capacity, cost, own)
 local all_fit = take(i + 1, next_at, fits and wait == 0, now, life)
 
 local left, third, fourth, fifth, sixth, writer, given = finish(all_fit)
-replies[i] = {left, wait, third, fourth, fifth, sixth, writer, given}
-return all_fit
+return {left, wait, third, fourth, fifth, sixth, writer, given}, all_fit
