@@ -90,8 +90,11 @@ function check.set(key, capacity, cost, at)
   return wait, function(take)
     if take and cost > 0 then
       left = left - need
-      redis.call('ZADD', key, integer(time + window), member)
-      if not scored_for then redis.call('ZADD', key, integer(-window), WINDOW) end
+      if scored_for then
+        redis.call('ZADD', key, integer(time + window), member)
+      else
+        redis.call('ZADD', key, integer(time + window), member, integer(-window), WINDOW)
+      end
       redis.call('PEXPIRE', key, integer(math.floor((window + lock_for) / 1e3) + 1))
     end
     return fraction(left), 0, 0, 0, 0

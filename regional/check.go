@@ -243,7 +243,7 @@ func (l *Limiter) decideCheck(ctx context.Context, k *check) outcome {
 // decide takes all charges or none. Every pass moves at least one of them on; see state.
 func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marker *charge) outcome {
 	for {
-		if marker != nil && marker.state == pending && marker.entry.Note != "" {
+		if marker != nil && marker.state == pending && !onlyRead(marker) && marker.entry.Note != "" {
 			marker.entry.Note = l.receipts.of(k)
 		}
 		l.charger.chargePending(ctx, charges)

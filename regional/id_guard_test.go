@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -67,4 +69,45 @@ func TestABasicReceiptTakesNoCreditsAfterACancellation(t *testing.T) {
 		require.Len(t, corrections, 1)
 		assert.Equal(t, "b-pro", corrections[0].Policy.ID)
 	})
+}
+
+// callLog is a store that notes the size of each group in each call.
+type callLog struct {
+	*regional.Memory
+	calls [][]int
+}
+
+func (s *callLog) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
+	var sizes []int
+	for _, group := range groups {
+		sizes = append(sizes, len(group))
+	}
+	s.calls = append(s.calls, sizes)
+	return s.Memory.Take(ctx, groups...)
+}
+
+func TestTheScriptsOfAPlanWithARequestID(t *testing.T) {
+	const plan = onceOnly + "\n  - { id: rate, key: [k], limit: 100/s, onStoreFailure: closed }"
+	const byAddress = "\n  - { id: address, key: [ip], limit: 100/s, onStoreFailure: closed }"
+
+	for name, c := range map[string]struct {
+		policies string
+		want     [][]int
+	}{
+		"one slot":  {plan, [][]int{{3}}},
+		"two slots": {plan + byAddress, [][]int{{2}, {1, 2}, {1}}}, // the guard, the limits, the marker
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				store := &callLog{Memory: regional.NewMemory()}
+				w := newWorld(t, 1, 1, func(testing.TB) regional.Store { return store })
+				defer w.close()
+				w.applyDocument(t, c.policies)
+
+				a := w.check(t, regional.Request{Attributes: attributes{"k": "acme", "ip": "1"}, Cost: 1, ID: "once"})
+				assert.True(t, a.Allowed)
+				assert.Equal(t, c.want, store.calls)
+			})
+		})
+	}
 }
