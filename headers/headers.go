@@ -190,7 +190,7 @@ func fields(policies []Policy) (policy, state string) {
 			states = appendInt(append(states, ";t="...), p.reset())
 		}
 	}
-	both := string(limits) + string(states)
+	both := string(append(limits, states...))
 	return both[:len(limits)], both[len(limits):]
 }
 
