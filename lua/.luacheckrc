@@ -1,5 +1,5 @@
 -- For the bucket and record scripts, which scripts/lint.sh lists. A script is several files in a row
--- (see scripts.go), so each file names what it takes from earlier ones, and what it leaves to later ones.
+-- (see scripts.go and take_script.go), so each file names what it takes from earlier ones, and what it leaves to later ones.
 std = 'lua51'
 read_globals = {'redis', 'KEYS', 'ARGV'}
 

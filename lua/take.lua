@@ -35,7 +35,7 @@ local function decide(i, at, fits, now, life)
   local cost = args[at + 2] == '1' and 1 or args[at + 2] + 0 -- parsing is slow
   local own = at + 3 -- the first of the kind's own arguments
 
-  -- scripts.go puts the files of each kind in place of its comment. They end with a return.
+  -- take_script.go puts the files of each kind in place of its comment. They end with a return.
   if kind == 'bucket' then
     local next_at = own + 2
     -- <bucket>

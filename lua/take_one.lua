@@ -15,4 +15,4 @@ local fits = true
 local now, life
 local function take(_, _, all_fit) return all_fit end
 
--- scripts.go appends the files of the kind.
+-- take_script.go appends the files of the kind.
