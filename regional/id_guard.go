@@ -90,10 +90,6 @@ func (gs *idGuards) await(ctx context.Context, k *check) bool {
 		}
 		gs.charger.chargeStore(ctx, [][]*charge{guard.request()})
 	}
-
-	if m := k.marker; m.state == pending && onlyRead(m) && guard.read.source == ByStore {
-		m.admit() // the guard's script has just read it
-	}
 	return true
 }
 

@@ -95,7 +95,7 @@ func TestTheScriptsOfAPlanWithARequestID(t *testing.T) {
 		want     [][]int
 	}{
 		"one slot":  {plan, [][]int{{3}}},
-		"two slots": {plan + byAddress, [][]int{{2}, {1, 2}, {1}}}, // the guard, the limits, the marker
+		"two slots": {plan + byAddress, [][]int{{2}, {2, 2}, {1}}}, // the guard, the limits with a read of the marker, the marker
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
