@@ -35,6 +35,10 @@ func lateReply[T any](c *redisclient.Call, timeout error, read func() (T, error)
 
 // appendResults decodes the reply for one group, and reports whether it was well formed.
 func appendResults(results []quota.Result, reply any, entries []quota.Entry, checks homeChecks) ([]quota.Result, bool) {
+	if joined, ok := reply.(string); ok {
+		return appendTexts(results, joined, entries, checks)
+	}
+
 	replies := []any{reply}
 	if len(entries) > 1 {
 		replies, _ = reply.([]any)
@@ -52,26 +56,63 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 	return results, true
 }
 
+// appendTexts is appendResults for the texts that take.lua has joined.
+func appendTexts(results []quota.Result, joined string, entries []quota.Entry, checks homeChecks) ([]quota.Result, bool) {
+	for i := range entries {
+		text, rest, more := strings.Cut(joined, "\x00")
+		last := i == len(entries)-1
+		results = append(results, quota.Result{})
+		if more == last || !readText(&results[len(results)-1], text, &entries[i], checks.of(i)) {
+			return results, false
+		}
+		joined = rest
+	}
+	return results, true
+}
+
 // readResult decodes the reply for one entry into r and c, and reports whether it was well formed.
 func readResult(r *quota.Result, reply any, e *quota.Entry, c *home.Check) bool {
 	switch short := reply.(type) {
-	case int64: // a bucket, a home or a note
-		*r = quota.Result{OK: true, Left: float64(short) / 1e9}
-		if c != nil {
-			c.State = home.State{Role: home.Home}
-			c.Due = false
-		}
+	case int64:
+		setWhole(r, float64(short)/1e9, c)
 		return e.Quota == nil && e.Window == 0
 	case string:
-		if e.Quota != nil {
-			return readCharge(r, short, e.Quota.Wanted)
-		}
-		return readPart(r, short, e, c)
+		return readText(r, short, e, c)
 	}
 
 	n := numbersOf(reply)
 	n.result(r, e, c)
 	return n.complete()
+}
+
+// readText decodes the short reply of a step.
+func readText(r *quota.Result, reply string, e *quota.Entry, c *home.Check) bool {
+	switch {
+	case e.Quota != nil:
+		return readCharge(r, reply, e.Quota.Wanted)
+	case e.Window > 0:
+		return false
+	case e.Note != "":
+		left, err := strconv.ParseUint(reply, 10, 1)
+		setWhole(r, float64(left), nil)
+		return err == nil
+	case c != nil && !strings.Contains(reply, " - - h "), c == nil && e.Tracking.Enabled():
+		return readPart(r, reply, e, c)
+	}
+
+	tokens, _, isValue := strings.Cut(reply, ".0e-9 ")
+	billionths, err := strconv.ParseInt(tokens, 10, 64)
+	setWhole(r, float64(billionths)/1e9, c)
+	return isValue && err == nil
+}
+
+// setWhole notes that a cost fits a limit without an estimate. If that can have a home, it is there.
+func setWhole(r *quota.Result, left float64, c *home.Check) {
+	*r = quota.Result{OK: true, Left: left}
+	if c != nil {
+		c.State = home.State{Role: home.Home}
+		c.Due = false
+	}
 }
 
 // The flags of a quota's result in take.lua.
@@ -189,7 +230,7 @@ func readPart(r *quota.Result, reply string, e *quota.Entry, c *home.Check) bool
 	estimate := quota.Estimate{Known: true, Total: fields[total], Unreported: fields[unreported]}
 	*r = quota.Result{OK: true, Left: fields[left], Estimate: reportedEstimate(estimate, e.Tracking, home.Part)}
 	if c == nil {
-		return e.Tracking.Enabled()
+		return true
 	}
 
 	c.State = home.State{Role: home.Part}

@@ -48,6 +48,8 @@ func TestAMalformedReplyIsAStoreError(t *testing.T) {
 		"a charge without a writer": {taking(record), proto.String("9 1 64 1 0")},
 		"a charge with a fraction":  {taking(record), proto.String("9.0 1 64 1 0 a@1")},
 		"one charge for two limits": {taking(record, bucket), proto.String("9 1 64 1 0 a@1")},
+		"three texts for two":       {taking(bucket, bucket), proto.String("9.0e-9 1\x009.0e-9 1\x009.0e-9 1")},
+		"a value for a log":         {taking(log), proto.String("9.0e-9 1")},
 		"a number for a quota":      {taking(record), zero},
 		"three replies for two":     {taking(bucket, bucket), proto.Ints(0, 0, 0)},
 		"a loan as text":            {lending, proto.Array(proto.String("3000000000"), zero, zero, zero, zero)},

@@ -20,7 +20,8 @@
 --                    or an empty text, and granted + waived if the cost did not fit
 --   note             the text that was there, 0, 0, 0
 -- Numbers of tokens and members of buckets and sets are encoded by fraction() in common.lua.
--- A list is costly, so the steps have shorter replies for a cost that fits.
+-- A list is costly, so the steps have shorter replies for a cost that fits. If all replies are texts,
+-- the script returns them as one, separated by zero bytes.
 local replies = {0, 0} -- allocated at once for a plan's two limits
 local take
 
@@ -67,4 +68,11 @@ function take(i, at, fits, now, life)
 end
 
 take(1, 1, true)
-return replies
+
+local joined
+for i = 1, #replies do
+  local reply = replies[i]
+  if type(reply) ~= 'string' then return replies end
+  joined = joined and joined .. '\0' .. reply or reply
+end
+return joined

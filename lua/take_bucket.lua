@@ -1,5 +1,5 @@
 -- The step of take.lua for an untracked bucket. Follows take_value.lua; the rules are in bucket.lua.
--- If the cost fits, the reply is the billionths left.
+-- If the cost is taken, the reply is the stored value. If it only fits, the reply is the billionths left.
 repeat
   if capacity > MAX_EXACT then break end
   local full = capacity * 1e9
@@ -28,8 +28,12 @@ repeat
   rest = rest - rest % 1
 
   if spends then
-    redis.call('PSETEX', key, args[own + 1], ('%d.0e-9 %d'):format(rest, now))
-  elseif left < full then -- as extend_ttl
+    local written = ('%d.0e-9 %d'):format(rest, now)
+    redis.call('PSETEX', key, args[own + 1], written)
+    return written, true
+  end
+
+  if left < full then -- as extend_ttl
     local MAX_TTL_MS = 1e12
     local until_full = (full - left) / refill / 1e3
     if redis.call('PTTL', key) + 1 < until_full then

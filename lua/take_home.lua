@@ -1,6 +1,6 @@
 -- The step of take.lua for a bucket at its home, unless a round is due or the home is in debt.
 -- Follows take_value.lua; the rules are in home_check.lua.
--- If the cost fits, the reply is the billionths left.
+-- If the cost is taken, the reply is the stored value. If it only fits, the reply is the billionths left.
 repeat
   if not (value and cost > 0 and value:find('h', 1, true)) then break end -- cheaper than the pattern
   local whole = args[own + 3] * 1e9
@@ -37,7 +37,9 @@ repeat
 
   if all_fit or strays ~= '0' then
     if strays ~= '0' then strays = strays - 1 end
-    redis.call('SET', key, ('%d.0e-9 %d - - h %d %s %s'):format(left, now, spent, strays, unchanged), 'KEEPTTL')
+    local written = ('%d.0e-9 %d - - h %d %s %s'):format(left, now, spent, strays, unchanged)
+    redis.call('SET', key, written, 'KEEPTTL')
+    if all_fit then return written, true end
   end
 
   local HOME_NO_ROUND_DUE = 'h 0'

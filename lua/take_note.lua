@@ -1,5 +1,5 @@
 -- The step of take.lua for the marker of a request that charges a quota. The marker is a string, which
--- holds the request's receipt. Without one, the reply is the billionths left of a limit of 1.
+-- holds the request's receipt. Without one, the reply is what is left of a limit of 1, as a text.
 local note = redis.pcall('GET', key)
 if type(note) == 'string' then
   local wait = cost > 0 and -1 or 0
@@ -14,4 +14,4 @@ if stores then
   redis.call('SET', key, text, 'PX', ttl)
 end
 
-return stores and 0 or 1e9, all_fit
+return stores and '0' or '1', all_fit

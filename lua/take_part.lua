@@ -48,7 +48,7 @@ repeat
     -- Spending that has refilled needs no report.
     local spent = full - left
     if whole - total > spent then spent = whole - total end
-    unreported = unreported + 0
+    unreported = unreported == '0' and 0 or unreported + 0
     if unreported > spent then unreported = spent end
   else
     unchanged = follows and ' 0 0' or ''
