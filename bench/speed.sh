@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The processor time that a check costs, beside envoyproxy/ratelimit: first with three limits, then with one.
-# Prints the tables of docs/benchmarks.md; takes five minutes once both are built. ONLY=three or ONLY=one selects one.
+# Prints the tables of docs/benchmarks.md; takes about ten minutes once both are built. ONLY=three or ONLY=one selects one.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
 # RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
 [[ $# = 0 || ($* = envoy && -z ${RELEASE:-}) ]] || { echo "usage: [RELEASE=COMMIT] $0, or $0 envoy" >&2; exit 2; }

@@ -34,25 +34,31 @@ func metered(redisPID int, servers ...server) (all []*meteredServer) {
 // release is another version of Weir to compare with. Its binary is empty if there is none.
 type release struct{ name, binary string }
 
-// playOrder puts each row next to its released twin, if it has one.
-func playOrder(others, current, released []*meteredServer) []*meteredServer {
-	order := slices.Clone(others)
-	for i, s := range current {
-		order = append(order, s)
-		if released != nil {
-			order = append(order, released[i])
-		}
+// playOrder groups each row with its released twin, if it has one.
+func playOrder(others, current, released []*meteredServer) (turns [][]*meteredServer) {
+	for _, s := range others {
+		turns = append(turns, []*meteredServer{s})
 	}
-	return order
+
+	for i, s := range current {
+		twins := []*meteredServer{s}
+		if released != nil {
+			twins = append(twins, released[i])
+		}
+		turns = append(turns, twins)
+	}
+	return turns
 }
 
-// playRounds reverses the order after each round, so that twins take turns to be first.
-func playRounds(t *lab.Trial, order []*meteredServer, rounds int, length time.Duration) {
+// playRounds lets twins take turns to be first. No row plays twice in succession, which would spare it a cold start.
+func playRounds(t *lab.Trial, turns [][]*meteredServer, rounds int, length time.Duration) {
 	for range rounds {
-		for _, s := range order {
-			t.Run(s.name, func(t *lab.Trial) { s.playRound(t, length) })
+		for _, twins := range turns {
+			for _, s := range twins {
+				t.Run(s.name, func(t *lab.Trial) { s.playRound(t, length) })
+			}
+			slices.Reverse(twins)
 		}
-		slices.Reverse(order)
 	}
 }
 

@@ -28,7 +28,7 @@ const planPolicies = `policies:
 
 const (
 	planCustomers = 1000
-	planRounds    = 4
+	planRounds    = 6
 	// planRoundTime includes a report of each customer's usage, which follows within 5 s.
 	planRoundTime = 6 * time.Second
 )
