@@ -65,3 +65,27 @@ func TestARecordWithThousandsOfWritersIsRestored(t *testing.T) {
 	require.NoError(t, err)
 	assert.EqualValues(t, 5000, stored.Record.Used())
 }
+
+func TestARoutineCheckKeepsTheLatestReadableTime(t *testing.T) {
+	const checkedAt = "1800000000000000"
+	store, client := standalone(t)
+
+	for name, c := range map[string]struct{ stored, want string }{
+		"earlier":    {"1799999999999999", checkedAt},
+		"later":      {"1800000000000001", "1800000000000001"},
+		"shorter":    {"999999999999999", checkedAt},
+		"unreadable": {"xxxxxxxxxxxxxxxx", checkedAt},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := quotaEntry("rl:{k}:"+name, 1000, 1)
+			e.Quota.Terms.At = time.Unix(1_800_000_000, 0)
+			take(t, store, e)
+			_, err := store.UpdateRecord(t.Context(), quota.Update{Account: e.Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
+			require.NoError(t, err)
+			require.NoError(t, client.HSet(t.Context(), e.Key, "m", c.stored).Err())
+
+			require.True(t, take(t, store, e).OK)
+			require.Equal(t, c.want, client.HGet(t.Context(), e.Key, "m").Val())
+		})
+	}
+}

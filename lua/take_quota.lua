@@ -19,7 +19,6 @@ repeat
   local spent = 0
   local returned = 0
   local unagreed = 0
-  local checked = f[13] or ''
   local writer = f[9]
   local flags
 
@@ -38,8 +37,15 @@ repeat
     local agreed = f[6] == '0' and 0 or tonumber(f[6])
     local readable = spent and returned and former and credit and agreed
       and (spent + returned + former + credit + agreed) * 0 == 0
-    local comparable = #checked == #time -- as texts, which saves parsing them
-    if not (readable and comparable) then break end
+    if not readable then break end
+
+    -- Times of one length compare as texts. The later one is stored, so only that must be readable.
+    local checked = f[13] or ''
+    if #checked ~= #time then break end
+    if checked > time then
+      if not checked:find('^%d+$') then break end
+      time = checked
+    end
 
     left = capacity + credit + returned - former - spent
     unagreed = former + spent - agreed
@@ -76,7 +82,7 @@ repeat
 
   local spent_text = ('%d'):format(spent)
   if spends and writer then
-    redis.call('HSET', key, 's', spent_text, 'm', time >= checked and time or checked)
+    redis.call('HSET', key, 's', spent_text, 'm', time)
   elseif spends then -- as create_record
     local final, ttl, customer, region = args[own + 7]:match(ACCOUNT_WORDS)
     local clock = redis.call('TIME')
