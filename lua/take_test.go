@@ -114,6 +114,7 @@ func TestChecksAgreeOnRandomOperations(t *testing.T) {
 
 			for _, outcome := range []string{
 				"admitted by steps", "admitted by rules", "denied by steps", "denied by rules",
+				"admitted alone", "denied alone", "two quotas", "a new id", "a repeated id",
 				"part", "home", "report", "created", "routine", "doubted",
 			} {
 				assert.Greater(t, seen[outcome], 15, outcome)
@@ -203,7 +204,7 @@ func (g *game) check() {
 	want, err := g.reference(g.stores[1], g.t.Context(), group, checks[1])
 	require.NoError(g.t, err)
 
-	g.count(want, checks[1])
+	g.count(group, want, checks[1])
 	for n, i := range order {
 		g.compare(&g.limits[i], want[n], got[0][n])
 		if check := checks[1][n]; check != nil {
@@ -239,25 +240,32 @@ func (g *game) withCost(e quota.Entry) quota.Entry {
 }
 
 // count notes the outcomes of a check, so that the test can tell that it has met them all.
-func (g *game) count(results []quota.Result, checks []*home.Check) {
+func (g *game) count(group []quota.Entry, results []quota.Result, checks []*home.Check) {
 	outcome := "admitted"
 	if slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK }) {
 		outcome = "denied"
 	}
-	if len(results) > 1 && strings.Count(strings.Join(g.commands(), " "), "TIME") <= 1 {
+	switch {
+	case len(group) == 1:
+		g.seen[outcome+" alone"]++
+	case strings.Count(strings.Join(g.commands(), " "), "TIME") <= 1:
 		g.seen[outcome+" by steps"]++
-	} else {
+	default:
 		g.seen[outcome+" by rules"]++
 	}
 
+	isQuota := func(e quota.Entry) bool { return e.Quota != nil }
 	for i, r := range results {
 		for name, met := range map[string]bool{
-			"part":    checks[i] != nil && checks[i].State.Role == home.Part,
-			"home":    checks[i] != nil && checks[i].State.Role == home.Home,
-			"report":  r.Estimate.Report > 0,
-			"created": r.Receipt.Created,
-			"routine": r.Receipt.Marks.Routine,
-			"doubted": r.Receipt.Marks.Writer != "" && r.Receipt.Marks.Trust == 0,
+			"two quotas":    isQuota(group[i]) && slices.ContainsFunc(group[:i], isQuota),
+			"a new id":      group[i].Note != "" && r.Note == "",
+			"a repeated id": r.Note != "",
+			"part":          checks[i] != nil && checks[i].State.Role == home.Part,
+			"home":          checks[i] != nil && checks[i].State.Role == home.Home,
+			"report":        r.Estimate.Report > 0,
+			"created":       r.Receipt.Created,
+			"routine":       r.Receipt.Marks.Routine,
+			"doubted":       r.Receipt.Marks.Writer != "" && r.Receipt.Marks.Trust == 0,
 		} {
 			if met {
 				g.seen[name]++
