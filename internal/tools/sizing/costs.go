@@ -5,15 +5,15 @@ package sizing
 const (
 	plainBucket = 1
 	// dividedBucket cannot have a home, partBucket has none, and homeBucket is at its home.
-	dividedBucket = 1.15
-	partBucket    = 1.33
-	homeBucket    = 1.45
-	quotaCharge   = 1.9
+	dividedBucket = 1.27
+	partBucket    = 1.41
+	homeBucket    = 1.3
+	quotaCharge   = 1.93
 	// transfer moves tokens between regions, or a bucket's home.
-	transfer     = 4.2
-	recordUpdate = 4.15
-	recordRead   = 0.6
-	recordMark   = 1.1
+	transfer     = 5.2
+	recordUpdate = 4.85
+	recordRead   = 0.45
+	recordMark   = 0.97
 	// pipeline is reading and answering one, whatever it holds: an unpipelined bucket less a plain one.
-	pipeline = 1.0
+	pipeline = 0.93
 )
