@@ -192,12 +192,12 @@ func TestSizingJudgesTheBusiestCustomer(t *testing.T) {
 		want     string
 	}{
 		"a modest rate":       {bucket, 5000, "10 %" + fits},
-		"beyond the headroom": {bucket, 20_000, "40 %" + tight + "Set `enforcement: leased` on rate to lower it to 4 %.\n" + bypassed},
-		"beyond a shard":      {monthly + bucket, 80_000, "466 %" + tooBusy + "Set `enforcement: leased` on monthly, rate to lower it to 8 %.\n" + bypassed},
-		"leased":              {policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000, "4 %" + fits + bypassed},
+		"beyond the headroom": {bucket, 20_000, "40 %" + tight + "Set `enforcement: leased` on rate to lower it to 5 %.\n" + bypassed},
+		"beyond a shard":      {monthly + bucket, 80_000, "471 %" + tooBusy + "Set `enforcement: leased` on monthly, rate to lower it to 10 %.\n" + bypassed},
+		"leased":              {policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000, "5 %" + fits + bypassed},
 		"leased beside an exact quota": {
 			monthly + policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000,
-			"466 %" + tooBusy + "Set `enforcement: leased` on monthly to lower it to 8 %.\n" + bypassed,
+			"471 %" + tooBusy + "Set `enforcement: leased` on monthly to lower it to 10 %.\n" + bypassed,
 		},
 		"sub-buckets": {policy("id: rate, limit: 100000/s, subBuckets: 8"), 80_000, "20 %" + fits},
 		"no lease is possible": {
