@@ -98,17 +98,21 @@ func alternate[Result any](runs, setups int, measure func(setup, run int) Result
 }
 
 // medianCost takes the median of each figure.
-func medianCost(runs []checkCost) (median checkCost) {
+func medianCost(runs []checkCost) (middle checkCost) {
 	figures := func(c *checkCost) []*float64 {
 		return []*float64{&c.waited, &c.p99, &c.scripts, &c.micros, &c.ledgerMicros, &c.postgresMicros, &c.bytes, &c.reportBytes}
 	}
-	for i, figure := range figures(&median) {
+	for i, figure := range figures(&middle) {
 		values := make([]float64, len(runs))
 		for n := range runs {
 			values[n] = *figures(&runs[n])[i]
 		}
-		slices.Sort(values)
-		*figure = values[len(values)/2]
+		*figure = median(values)
 	}
-	return median
+	return middle
+}
+
+// median returns the middle value, or the higher of the two in the middle.
+func median(values []float64) float64 {
+	return slices.Sorted(slices.Values(values))[len(values)/2]
 }

@@ -64,11 +64,14 @@ func speed(t *lab.Trial, f *lab.Flags) {
 	f.StringVar(&other.binary, "release-weir", "", "binary of that version")
 	weir := f.Weir()
 	selects := f.Only()
+	runs := f.Int("runs", planRuns, "how often three limits are measured")
 	redisPID := f.Int("redis-pid", 0, "process of their Redis")
 	f.Parse("ratelimit", "ratelimit-pid", "empty", "empty-pid", "empty-http", "node", "node-pid", "node-http", "quota", "quota-pid", "redis-pid")
 
 	if selects("three limits") {
-		t.Run("three limits", func(t *lab.Trial) { planCosts(t, peer, *redisPID, *weir, other) })
+		t.Run("three limits", func(t *lab.Trial) { planCosts(t, peer, *redisPID, *weir, other, *runs) })
+	} else {
+		t.Expect(*runs == planRuns, "-runs applies to three limits; select those with -only, or leave -runs out")
 	}
 	if !selects("one limit") {
 		return
@@ -84,7 +87,7 @@ func speed(t *lab.Trial, f *lab.Flags) {
 
 	printCPU(t, others[0], slices.Concat(others, current))
 	if released != nil {
-		compareCPU(t, current, released, other.name)
+		compareCPU(t, cpuRuns{{base: others[0], current: current, released: released}}, other.name)
 	}
 	latencies(t, []server{others[0].server, current[0].server})
 }

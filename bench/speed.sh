@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # The processor time that a check costs, beside envoyproxy/ratelimit: first with three limits, then with one.
-# Prints the tables of docs/benchmarks.md; takes about ten minutes once both are built. ONLY=three or ONLY=one selects one.
+# Prints the tables of docs/benchmarks.md; takes about 15 minutes once both are built. ONLY=three or ONLY=one selects one.
+# RUNS=5 is how often three limits are measured, for a median and a range.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
 # RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
-[[ $# = 0 || ($* = envoy && -z ${RELEASE:-}) ]] || { echo "usage: [RELEASE=COMMIT] $0, or $0 envoy" >&2; exit 2; }
+[[ $# = 0 || ($* = envoy && -z ${RELEASE:-}${RUNS:-}) ]] || { echo "usage: [RELEASE=COMMIT] [RUNS=5] $0, or $0 envoy" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-10s}
 . chaos/processes.sh

@@ -84,14 +84,34 @@ func printCPU(t *lab.Trial, base *meteredServer, servers []*meteredServer) {
 	}
 }
 
-// compareCPU fails the run if a row has become slower than in a release.
-func compareCPU(t *lab.Trial, current, released []*meteredServer, release string) {
-	row := t.Table("server", "server CPU ("+release+" = 1)|%.2f", "Redis CPU ("+release+" = 1)|%.2f", "both ("+release+" = 1)|%.2f")
-	for i, s := range current {
-		own := s.own() / released[i].own()
-		redis := s.redis() / released[i].redis()
+// cpuRun has the rows that took turns in one run. Without a release, released is empty.
+type cpuRun struct {
+	base              *meteredServer
+	current, released []*meteredServer
+}
 
-		row(s.name, own, redis, s.total()/released[i].total())
+type cpuRuns []cpuRun
+
+// each returns a figure of every run.
+func (runs cpuRuns) each(figure func(cpuRun) float64) []float64 {
+	figures := make([]float64, len(runs))
+	for i, r := range runs {
+		figures[i] = figure(r)
+	}
+	return figures
+}
+
+// compareCPU fails the command if a row has become slower than in a release, by the median of the runs.
+func compareCPU(t *lab.Trial, runs cpuRuns, release string) {
+	row := t.Table("server", "server CPU ("+release+" = 1)|%.2f", "Redis CPU ("+release+" = 1)|%.2f", "both ("+release+" = 1)|%.2f")
+	for i, s := range runs[0].current {
+		ratio := func(micros func(*meteredServer) float64) float64 {
+			return median(runs.each(func(r cpuRun) float64 { return micros(r.current[i]) / micros(r.released[i]) }))
+		}
+		own := ratio((*meteredServer).own)
+		redis := ratio((*meteredServer).redis)
+
+		row(s.name, own, redis, ratio((*meteredServer).total))
 		t.Bound(own <= maxSlowdown, s.name, "the node needs %.2f times the CPU of %s", own, release)
 		t.Bound(redis <= maxSlowdown, s.name, "Redis needs %.2f times the CPU that it needs for %s", redis, release)
 	}

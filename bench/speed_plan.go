@@ -28,7 +28,8 @@ const planPolicies = `policies:
 
 const (
 	planCustomers = 1000
-	planRounds    = 6
+	planRuns      = 5
+	planRounds    = 4
 	// planRoundTime includes a report of each customer's usage, which follows within 5 s.
 	planRoundTime = 6 * time.Second
 )
@@ -43,31 +44,51 @@ func (c planCustomer) apiKey() string  { return "key-of-" + c.id() }
 func (c planCustomer) address() string { return fmt.Sprintf("198.18.%d.%d", c/256, c%256) }
 
 // planCosts compares the CPU time of a request that meets three limits: one by address, a rate and a quota.
-func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release release) {
-	base := warmedUp(t, "envoyproxy/ratelimit", ratelimitPlan(t, peer))
-	base.pids = []int{peer.pid}
-	base.redisPIDs = []int{peerRedis}
+// The ratio to ratelimit differs between starts of the same binary, so each run has new clusters.
+func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release release, runCount int) {
+	runs := make(cpuRuns, runCount)
+	for i := range runs {
+		base := warmedUp(t, "envoyproxy/ratelimit", ratelimitPlan(t, peer))
+		base.pids = []int{peer.pid}
+		base.redisPIDs = []int{peerRedis}
 
-	withPlans(t, weir, func(t *lab.Trial, current plans) {
-		if release.binary == "" {
-			comparePlans(t, base, current, plans{}, "")
-			return
-		}
-		withPlans(t, release.binary, func(t *lab.Trial, released plans) { comparePlans(t, base, current, released, release.name) })
-	})
+		withPlans(t, weir, func(t *lab.Trial, current plans) {
+			if release.binary == "" {
+				runs[i] = playPlans(t, base, current, plans{})
+				return
+			}
+			withPlans(t, release.binary, func(t *lab.Trial, released plans) { runs[i] = playPlans(t, base, current, released) })
+		})
+	}
+
+	printPlanCPU(t, runs)
+	if release.binary != "" {
+		compareCPU(t, runs, release.name)
+	}
 }
 
-func comparePlans(t *lab.Trial, base *meteredServer, current, released plans, release string) {
+func playPlans(t *lab.Trial, base *meteredServer, current, released plans) cpuRun {
 	playRounds(t, playOrder([]*meteredServer{base}, current.rows, released.rows), planRounds, planRoundTime)
-
-	row := t.Table("three limits", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "both (ratelimit = 1)|%.2f")
-	for _, s := range slices.Insert(slices.Clone(current.rows), 1, base) {
-		row(s.name, s.own(), s.redis(), s.total()/base.total())
-	}
-	if released.rows != nil {
-		compareCPU(t, current.rows, released.rows, release)
-	}
 	current.verifyBills(t)
+
+	return cpuRun{base: base, current: current.rows, released: released.rows}
+}
+
+func printPlanCPU(t *lab.Trial, runs cpuRuns) {
+	t.Printf("Medians of %d runs with three limits. Each ratio is taken within a run.\n", len(runs))
+	row := t.Table("three limits", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "both (ratelimit = 1)|%.2f", "lowest run|%.2f", "highest run|%.2f")
+	printRow := func(of func(cpuRun) *meteredServer) {
+		own := runs.each(func(r cpuRun) float64 { return of(r).own() })
+		redis := runs.each(func(r cpuRun) float64 { return of(r).redis() })
+		ratios := runs.each(func(r cpuRun) float64 { return of(r).total() / r.base.total() })
+
+		row(of(runs[0]).name, median(own), median(redis), median(ratios), slices.Min(ratios), slices.Max(ratios))
+	}
+
+	printRow(func(r cpuRun) *meteredServer { return r.base })
+	for i := range runs[0].current {
+		printRow(func(r cpuRun) *meteredServer { return r.current[i] })
+	}
 }
 
 // plans are the rows of one version of Weir, and the clusters that serve them.
