@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
@@ -90,7 +91,12 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	require.NoError(t, postgres.Start())
 	awaitHealth(weir)
 	awaitLog(t, migrate, "migrated")
-	for command, want := range map[string]string{serve: "check the user and password", "weir migrate": "password authentication failed"} {
+	second := serve
+	free := testenv.Port(t)
+	for i, flag := range []string{"listen", "grpc", "gossip", "coordinator-listen", "coordinator-gossip"} {
+		second += fmt.Sprintf(" --%s 127.0.0.1:%d", flag, free+i)
+	}
+	for command, want := range map[string]string{second: "check the user and password", "weir migrate": "password authentication failed"} {
 		_, err = m.output(t.Context(), "PGPASSWORD=wrong "+command)
 		require.ErrorContains(t, err, want)
 		assert.NotContains(t, err.Error(), "waiting")

@@ -69,11 +69,8 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 		return "", err
 	}
 	node, coordinator := &c.node, &c.coordinator
-	for flag, address := range map[string]*string{
-		"listen": &node.Listen, "grpc": &node.GRPC, "gossip": &node.Gossip,
-		"coordinator-listen": &coordinator.Listen, "coordinator-gossip": &coordinator.Gossip,
-	} {
-		*address, err = bindAddress(flag, *address, c.bind)
+	for _, l := range c.listeners() {
+		*l.address, err = bindAddress(l.flag, *l.address, c.bind)
 		if err != nil {
 			return "", err
 		}
@@ -157,6 +154,9 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 		}
 		hasPolicies = c.coordinator.Database.hasPolicies(ctx)
 	}
+	if err := c.tryPorts(ctx); err != nil {
+		return fmt.Errorf("%w; free that port, or choose another address", err)
+	}
 	if !hasPolicies {
 		if err := c.prepare(ctx); err != nil {
 			return err
@@ -236,5 +236,8 @@ func (c *SingleConfig) prepare(ctx context.Context) error {
 		return err
 	}
 	_, err = fmt.Fprintf(c.Out, "This admin token is shown only once. Save it, for the CLI and the console:\n\n  export WEIR_TOKEN=%s\n\n", secret)
-	return err
+	if err != nil {
+		return fmt.Errorf("cannot print the first admin token: %w; create another with weir token bootstrap NAME --postgres URL", err)
+	}
+	return nil
 }
