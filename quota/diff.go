@@ -65,7 +65,7 @@ func (p *Policy) defaultOf(field string) string {
 	switch {
 	case choices[field] != nil && field != "period" && field != "onStoreFailure":
 		return choices[field][0]
-	case field == "borrowWait":
+	case field == "borrowWait" && p.Algorithm != Quota:
 		return DefaultBorrowWait.String()
 	case field == "overdraft":
 		_, prevented := p.overdraftObstacle()

@@ -52,7 +52,8 @@ func checkOverflows(policies []Policy, report func(policy int, p Problem)) {
 		}
 		var c checks
 		if to := byID[p.Overflow]; to == nil || to.Algorithm != Quota {
-			c.want(false, "overflow", fmt.Sprintf("names %s, which is not a quota in this set", p.Overflow), "add a policy with that id and algorithm: quota, or remove the field")
+			c.want(false, "overflow", fmt.Sprintf("names %s, which is not a quota in this set", p.Overflow),
+				"include a policy with that id and algorithm: quota, even if it is already applied")
 		} else {
 			if feeders[to.MeterName()] == nil {
 				feeders[to.MeterName()] = p

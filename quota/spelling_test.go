@@ -132,4 +132,8 @@ func TestADiffNamesDefaults(t *testing.T) {
 	before := parse(t, withFields("algorithm: token-bucket; limit: 1/s; borrowWait: 1s; shadow: true"))
 	assert.Equal(t, []string{"p: algorithm token-bucket -> token-bucket (default)", "p: borrowWait 1s -> 300ms (default)", "p: shadow true -> false"},
 		quota.Diff(before, parse(t, withFields("limit: 1/s"))))
+
+	const monthly = "algorithm: quota; limit: 1/month"
+	assert.Equal(t, []string{"p: borrowWait none -> 300ms"},
+		quota.Diff(parse(t, withFields(monthly)), parse(t, withFields(monthly+"; borrowWait: 300ms"))), "a quota has no default")
 }

@@ -1,7 +1,13 @@
 package app_test
 
 import (
+	"html"
+	"net/http"
+	"net/url"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -60,4 +66,24 @@ func TestTheGuidesCreditsWithoutTheirPlan(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, admitted, answer.GetAllowed(), plan)
 	}
+}
+
+func TestTheConsoleEditsAPlanThatHasCredits(t *testing.T) {
+	t.Parallel()
+	both := guide.Read(t, "../../docs/guides/sell-api-plans.md").Section(t, "Sell prepaid credits").Blocks(t, "yaml")[0]
+	policies, err := quota.Parse([]byte(both))
+	require.NoError(t, err)
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
+	require.NoError(t, err)
+	i := newInstallation(t)
+	applied, err := weirv1connect.NewPolicyServiceClient(i.client, i.coordinator.url).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects})
+	require.NoError(t, err)
+
+	opened := regexp.MustCompile(`(?s)<textarea[^>]*>(.*)</textarea>`).FindStringSubmatch(i.console().get("policies/edit?id=flex"))
+	require.NotNil(t, opened)
+	edited := strings.Replace(html.UnescapeString(opened[1]), "5000", "6000", 1)
+
+	base := strconv.FormatInt(applied.GetRevision().GetNumber(), 10)
+	review := i.console().post(http.StatusOK, "policies/edit", url.Values{"base": {base}, "yaml": {edited}})
+	assert.Contains(t, review, "limit: 6000</ins>")
 }

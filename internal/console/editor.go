@@ -73,6 +73,11 @@ func (pg *editorPage) show(ctx context.Context, w http.ResponseWriter, r *reques
 		if r.Form.Has("enforce") {
 			opened[0].Shadow = false
 		}
+
+		// A text is valid only with the quota that its overflow names.
+		if overflow := policies.Policy(p.Overflow); overflow != nil && !r.Form.Has("delete") {
+			opened = append(opened, *overflow)
+		}
 	}
 	if len(opened) > maxEdited {
 		return invalid("the editor opens at most %d policies; edit one at a time, or use weir policy apply", maxEdited)
