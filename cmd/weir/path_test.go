@@ -173,4 +173,8 @@ func (r *pathReader) sendInvoice() {
 	page.Section(t, "Invoice usage").Run(t, append(r.shell, "STATE_DIR="+t.TempDir())...)
 	total, _ := totals.Load(`"customer":"initech"`)
 	assert.Contains(t, total, `"overage":200000`)
+
+	rehearsal, _ := totals.Load(`"customer":"rehearsal"`)
+	values := regexp.MustCompile(`\d+|true|false|initech|rehearsal`)
+	assert.Equal(t, values.ReplaceAllString(fmt.Sprint(total), ""), values.ReplaceAllString(fmt.Sprint(rehearsal), ""), "the rehearsal has the form of a real total")
 }
