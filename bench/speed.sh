@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The processor time that a check costs, beside envoyproxy/ratelimit: first with three limits, then with one.
-# Prints the tables of docs/benchmarks.md; takes about 15 minutes once both are built. ONLY=three or ONLY=one selects one.
+# Prints the tables of docs/benchmarks.md; takes about 15 minutes once both are built, or 22 with RELEASE.
+# ONLY=three or ONLY=one selects one.
 # RUNS=5 is how often three limits are measured, for a median and a range.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
 # RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
