@@ -30,6 +30,7 @@ func TestServeAnnouncesNothingUnlessItHasEveryPort(t *testing.T) {
 		require.NoError(t, socket.Close())
 
 		assert.Contains(t, logOf(t, weir), "--"+flag+": listen "+network+" "+taken)
+		assert.Equal(t, strings.HasSuffix(flag, "gossip"), strings.Contains(logOf(t, weir), "--gossip-advertise"))
 		assert.NotRegexp(t, "is up|WEIR_TOKEN", logOf(t, weir))
 	}
 

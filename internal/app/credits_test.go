@@ -79,11 +79,14 @@ func TestTheConsoleEditsAPlanThatHasCredits(t *testing.T) {
 	applied, err := weirv1connect.NewPolicyServiceClient(i.client, i.coordinator.url).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects})
 	require.NoError(t, err)
 
-	opened := regexp.MustCompile(`(?s)<textarea[^>]*>(.*)</textarea>`).FindStringSubmatch(i.console().get("policies/edit?id=flex"))
+	page := i.console().get("policies/edit?id=flex")
+	assert.Contains(t, page, `name="opened" value="flex"`)
+	assert.NotContains(t, page, `name="opened" value="flex-credits"`, "a text without the credits would delete them")
+	opened := regexp.MustCompile(`(?s)<textarea[^>]*>(.*)</textarea>`).FindStringSubmatch(page)
 	require.NotNil(t, opened)
 	edited := strings.Replace(html.UnescapeString(opened[1]), "5000", "6000", 1)
 
 	base := strconv.FormatInt(applied.GetRevision().GetNumber(), 10)
-	review := i.console().post(http.StatusOK, "policies/edit", url.Values{"base": {base}, "yaml": {edited}})
+	review := i.console().post(http.StatusOK, "policies/edit", url.Values{"base": {base}, "opened": {"flex"}, "yaml": {edited}})
 	assert.Contains(t, review, "limit: 6000</ins>")
 }

@@ -155,7 +155,7 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 		hasPolicies = c.coordinator.Database.hasPolicies(ctx)
 	}
 	if err := c.tryPorts(ctx); err != nil {
-		return fmt.Errorf("%w; free that port, or choose another address", err)
+		return err
 	}
 	if !hasPolicies {
 		if err := c.prepare(ctx); err != nil {

@@ -5,24 +5,23 @@ import (
 	"fmt"
 	"io"
 	"net"
-
-	"github.com/weirhq/weir/internal/app/member"
 )
 
 // singleListener is an address on which weir serve listens.
 type singleListener struct {
 	flag    string
 	address *string
-	alsoUDP bool
+	// gossip listens on UDP too.
+	gossip bool
 }
 
 func (c *SingleConfig) listeners() []singleListener {
 	return []singleListener{
 		{flag: "listen", address: &c.node.Listen},
 		{flag: "grpc", address: &c.node.GRPC},
-		{flag: "gossip", address: &c.node.Gossip, alsoUDP: true},
+		{flag: "gossip", address: &c.node.Gossip, gossip: true},
 		{flag: "coordinator-listen", address: &c.coordinator.Listen},
-		{flag: "coordinator-gossip", address: &c.coordinator.Gossip, alsoUDP: true},
+		{flag: "coordinator-gossip", address: &c.coordinator.Gossip, gossip: true},
 	}
 }
 
@@ -36,20 +35,29 @@ func (c *SingleConfig) tryPorts(ctx context.Context) error {
 		}
 	}()
 
+	var config net.ListenConfig
 	for _, l := range c.listeners() {
-		tcp, err := member.Listen(ctx, l.flag, *l.address)
+		tcp, err := config.Listen(ctx, "tcp", *l.address)
 		if err != nil {
-			return err
+			return l.withRemedy(err)
 		}
 		opened = append(opened, tcp)
 
-		if l.alsoUDP {
-			udp, err := new(net.ListenConfig).ListenPacket(ctx, "udp", *l.address)
+		if l.gossip {
+			udp, err := config.ListenPacket(ctx, "udp", *l.address)
 			if err != nil {
-				return fmt.Errorf("--%s: %w", l.flag, err)
+				return l.withRemedy(err)
 			}
 			opened = append(opened, udp)
 		}
 	}
 	return nil
+}
+
+func (l singleListener) withRemedy(err error) error {
+	remedy := "it must be a free address of this host"
+	if l.gossip {
+		remedy += ", and the one that others use goes in --gossip-advertise"
+	}
+	return fmt.Errorf("--%s: %w; %s", l.flag, err, remedy)
 }

@@ -61,7 +61,7 @@ type editorPage struct {
 func (pg *editorPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
 	policies := pg.database.catalogue(ctx)
 	e := &editor{YAML: newPolicy, Base: policies.Revision}
-	var opened []quota.Policy
+	var opened, overflows []quota.Policy
 	if r.Form.Has("all") {
 		opened = policies.Policies
 	} else if r.Form.Has("id") {
@@ -74,16 +74,16 @@ func (pg *editorPage) show(ctx context.Context, w http.ResponseWriter, r *reques
 			opened[0].Shadow = false
 		}
 
-		// A text is valid only with the quota that its overflow names.
-		if overflow := policies.Policy(p.Overflow); overflow != nil && !r.Form.Has("delete") {
-			opened = append(opened, *overflow)
+		// A text is valid only with the quota that its overflow names. That one is not opened, so it is never deleted.
+		if overflow := policies.Policy(p.Overflow); overflow != nil {
+			overflows = []quota.Policy{*overflow}
 		}
 	}
 	if len(opened) > maxEdited {
 		return invalid("the editor opens at most %d policies; edit one at a time, or use weir policy apply", maxEdited)
 	}
 	if len(opened) > 0 {
-		text, err := quota.Marshal(opened)
+		text, err := quota.Marshal(slices.Concat(opened, overflows))
 		if err != nil {
 			return err
 		}
