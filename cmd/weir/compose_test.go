@@ -91,11 +91,8 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	require.NoError(t, postgres.Start())
 	awaitHealth(weir)
 	awaitLog(t, migrate, "migrated")
-	second := serve
 	free := testenv.Port(t)
-	for i, flag := range []string{"listen", "grpc", "gossip", "coordinator-listen", "coordinator-gossip"} {
-		second += fmt.Sprintf(" --%s 127.0.0.1:%d", flag, free+i)
-	}
+	second := fmt.Sprintf("%s --listen :%d --grpc :%d --gossip :%d --coordinator-listen :%d --coordinator-gossip :%d", serve, free, free+1, free+2, free+3, free+4)
 	for command, want := range map[string]string{second: "check the user and password", "weir migrate": "password authentication failed"} {
 		_, err = m.output(t.Context(), "PGPASSWORD=wrong "+command)
 		require.ErrorContains(t, err, want)
