@@ -27,6 +27,9 @@ type DialConfig struct {
 	URLs []string
 	// Token is sent as a bearer token, for nodes that run with --auth required.
 	Token string
+	// TokenFunc replaces Token with one that can change, such as that of a rotated file. It is called for each
+	// call or batch, also concurrently, and must not block. An empty token is not sent.
+	TokenFunc func() string
 	// TLS holds a private CA or a client certificate for https URLs.
 	TLS *tls.Config
 	// HTTPClient replaces the built-in client with its timeouts and batches. It cannot be combined with TLS.
@@ -87,7 +90,14 @@ func (c DialConfig) newPool() (*pool, error) {
 	if c.HTTPClient != nil && c.TLS != nil {
 		return nil, errors.New("DialConfig.TLS has no effect on an HTTPClient; configure the client's transport instead")
 	}
-	p := &pool{token: strings.TrimSpace(c.Token)}
+	if c.Token != "" && c.TokenFunc != nil {
+		return nil, errors.New("DialConfig.Token has no effect beside TokenFunc; set only one of them")
+	}
+
+	p := &pool{token: c.TokenFunc}
+	if p.token == nil {
+		p.token = func() string { return c.Token }
+	}
 	for i, text := range c.URLs {
 		base, err := c.parseURL(strings.TrimSpace(text))
 		if err != nil {

@@ -25,7 +25,7 @@ const probeInterval = time.Second
 type pool struct {
 	nodes          []*poolNode
 	checks, others *http.Client
-	token          string
+	token          func() string
 	turn           atomic.Uint64
 }
 
@@ -90,9 +90,9 @@ func avoid(res *http.Response, check bool) bool {
 }
 
 func (p *pool) authorise(r *http.Request) {
-	if p.token != "" {
+	if token := strings.TrimSpace(p.token()); token != "" {
 		r.Header = r.Header.Clone()
-		r.Header.Set("Authorization", "Bearer "+p.token)
+		r.Header.Set("Authorization", "Bearer "+token)
 	}
 }
 
