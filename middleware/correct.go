@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/internal/rpc/callinfo"
 )
 
@@ -40,12 +43,36 @@ func Refund(ctx context.Context) error {
 		if a.res == nil {
 			return nil
 		}
-		_, err := node.Refund(ctx, &weirv1.RefundRequest{
-			Attributes: a.check.GetAttributes(), Cost: a.check.Cost, Costs: a.check.GetCosts(),
-			RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
-		})
+		_, err := node.Refund(ctx, a.refund())
 		return err
 	})
+}
+
+// refundQuotas is Refund for the quotas alone. The check must have had an answer.
+func refundQuotas(ctx context.Context) error {
+	return correct(ctx, func(ctx context.Context, node nodeapi.Corrector, a *admission) error {
+		if a.res.GetReceipt() == "" { // no quota was charged
+			return nil
+		}
+
+		r := a.refund()
+		r.QuotasOnly = true
+		r.Attributes = maps.Clone(r.GetAttributes())
+		r.Attributes[stage.Attribute] = stage.Quotas
+
+		_, err := node.Refund(ctx, r)
+		if invalid(err) && strings.Contains(err.Error(), stage.Attribute) {
+			return fmt.Errorf("the node cannot refund quotas only; upgrade it: %w", err)
+		}
+		return err
+	})
+}
+
+func (a *admission) refund() *weirv1.RefundRequest {
+	return &weirv1.RefundRequest{
+		Attributes: a.check.GetAttributes(), Cost: a.check.Cost, Costs: a.check.GetCosts(),
+		RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
+	}
 }
 
 func (a *admission) settlement(used Cost) *weirv1.SettleRequest {

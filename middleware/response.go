@@ -20,6 +20,9 @@ const (
 	RefundUnits
 	// RefundAll returns the charge to every policy, as Refund does.
 	RefundAll
+	// RefundQuotas returns the charge to quotas, so that the request is not billed. Rate limits stay charged.
+	// A node up to 0.11.0 refuses it, and returns nothing.
+	RefundQuotas
 )
 
 // hidesErrors reports whether a protocol sends its errors with status 200, so that a failed login would look like a success.
@@ -60,6 +63,8 @@ func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admiss
 	switch portion := l.config.Refund(r, status); {
 	case portion == RefundAll:
 		err = Refund(a.attach(ctx))
+	case portion == RefundQuotas:
+		err = refundQuotas(a.attach(ctx))
 	case portion == RefundUnits && l.config.Cost == nil:
 		l.log.Warn(ctx, "RefundUnits has no effect without Config.Cost")
 	case portion == RefundUnits && len(a.check.GetCosts()) > 0:

@@ -25,6 +25,8 @@ type Adjustment struct {
 	CheckedAt time.Time
 	// Receipt from the check's answer. It selects the quotas, their periods, and the region that corrects them.
 	Receipt string
+	// QuotasOnly leaves rate limits as they are. It is for Weir's own use.
+	QuotasOnly bool
 }
 
 // Correction is the effect of an Adjustment on one limit.

@@ -40,19 +40,21 @@ func (c *cli) refund() *cobra.Command {
 	r := &weirv1.RefundRequest{Cost: new(int64)}
 	cmd := c.askAbout("refund NAME=VALUE...", "Return the cost of a check", func(ctx context.Context, c *call, attributes map[string]string) error {
 		r.Attributes = attributes
-		a, err := c.limiter().Refund(ctx, r)
+		// In JSON, a node too old for --quotas-only refuses the call instead of refilling the rate limits too.
+		a, err := weirv1connect.NewLimiterServiceClient(c.http, c.server, wire.WithJSON()).Refund(ctx, r)
 		if err != nil {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
 		return c.print(a, correctionRows(a.GetCorrections())...)
 	})
-	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit")
+	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit; required with the receipt of a check that had another cost")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs to return by unit, for example tokens=2000")
+	cmd.Flags().BoolVar(&r.QuotasOnly, "quotas-only", false, "return the cost to quotas, and leave rate limits charged")
 	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
 	cmd.PreRun = func(*cobra.Command, []string) {
 		if !cmd.Flags().Changed("cost") {
-			r.Cost = nil // so that the node warns if the default does not fit the receipt
+			r.Cost = nil // so that the node refuses a default that does not fit the receipt
 		}
 	}
 	return cmd

@@ -12,6 +12,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/receipt"
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -50,33 +51,60 @@ func missingEstimates(m *weirv1.SettleRequest) (warnings []string) {
 
 // Refund returns the cost of a check.
 func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
-	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts())); err != nil {
+	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts()), requireCosts(m)); err != nil {
 		return nil, err
 	}
 
-	extras := maps.Clone(m.GetCosts())
-	for unit, cost := range extras {
-		extras[unit] = -cost
-	}
-	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: -costOrOne(m.Cost), Extras: extras, Refund: true, ID: m.GetRequestId(), Receipt: m.GetReceipt()}
+	a := refundOf(m)
 	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
 	if err != nil {
 		return &weirv1.RefundResponse{Corrections: corrections}, err
 	}
-	return &weirv1.RefundResponse{Corrections: corrections, Warnings: append(s.uncounted(&a, corrections), missingCosts(m)...)}, nil
+
+	var warnings []string
+	if a.QuotasOnly && (a.Receipt != "" || len(corrections) > 0) { // the other costs may be those of rate limits
+		warnings = s.unknownUnits(a.Extras)
+	} else {
+		warnings = s.uncounted(&a, corrections)
+	}
+	return &weirv1.RefundResponse{Corrections: corrections, Warnings: append(warnings, missingCosts(m)...)}, nil
 }
 
-// missingCosts only warns, since a caller may mean to return a part of what the check took.
-func missingCosts(m *weirv1.RefundRequest) (warnings []string) {
-	const remedy = "; refund the rest under another request id, and always send the check's cost"
-	switch {
-	case m.Cost != nil:
-	case receipt.Shows(m.GetReceipt(), receipt.CostSeveral):
-		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check cost more"+remedy)
-	case receipt.Shows(m.GetReceipt(), receipt.CostUnknown):
-		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more"+remedy)
+func refundOf(m *weirv1.RefundRequest) regional.Adjustment {
+	a := regional.Adjustment{
+		Attributes: m.GetAttributes(), Extra: -costOrOne(m.Cost), Extras: maps.Clone(m.GetCosts()),
+		Refund: true, QuotasOnly: m.GetQuotasOnly(), ID: m.GetRequestId(), Receipt: m.GetReceipt(),
+	}
+	for unit, cost := range a.Extras {
+		a.Extras[unit] = -cost
 	}
 
+	if a.QuotasOnly && a.Attributes[stage.Attribute] == stage.Quotas {
+		a.Attributes = maps.Clone(a.Attributes)
+		delete(a.Attributes, stage.Attribute)
+	}
+	return a
+}
+
+// requireCosts refuses a Refund without a cost if its receipt shows that the default of 1 would leave the bill wrong.
+func requireCosts(m *weirv1.RefundRequest) error {
+	switch {
+	case m.Cost != nil:
+	case receipt.Shows(m.GetReceipt(), receipt.CostSeveral, receipt.CostZero):
+		return fmt.Errorf("%w: cost: is missing, but the check did not cost 1, and a receipt holds no amount; send the check's cost", quota.ErrInvalid)
+	case len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit):
+		return fmt.Errorf("%w: costs: is missing, but the check had costs by unit, and a receipt holds no amount; "+
+			"send the check's costs, or only its cost to leave the units charged", quota.ErrInvalid)
+	}
+	return nil
+}
+
+// missingCosts warns of what a Refund may have left charged.
+func missingCosts(m *weirv1.RefundRequest) (warnings []string) {
+	if m.Cost == nil && receipt.Shows(m.GetReceipt(), receipt.CostUnknown) {
+		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more; "+
+			"refund the rest under another request id, and always send the check's cost")
+	}
 	if len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
 		warnings = append(warnings, "costs: is missing, so the check's costs by unit stay charged; send them to have them returned")
 	}

@@ -1170,9 +1170,9 @@ type RefundRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Cost of the check; absent means 1. The response warns if the receipt shows that a quota took more.
+	// Cost of the check; absent means 1. It is required if the receipt shows that a quota took another cost.
 	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
-	// Costs of the check by unit.
+	// Costs of the check by unit. If the receipt shows that a quota took one, costs or cost is required.
 	Costs map[string]int64 `protobuf:"bytes,3,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Request id makes the call idempotent: repeats within ten minutes change nothing.
 	// It may equal the request id of the check.
@@ -1180,7 +1180,10 @@ type RefundRequest struct {
 	// Time of the check, as its response gave it. Without it or a receipt, the current quota period is corrected.
 	CheckedAtMs int64 `protobuf:"varint,5,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
 	// Receipt from the check's response. It selects the quotas, periods and regions that the check charged.
-	Receipt       string `protobuf:"bytes,6,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	Receipt string `protobuf:"bytes,6,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	// Quotas only returns the cost to quotas, and leaves rate limits charged.
+	// Nodes up to 0.11.0 refuse it in JSON. In protobuf they ignore it, and return the cost to every limit.
+	QuotasOnly    bool `protobuf:"varint,7,opt,name=quotas_only,json=quotasOnly,proto3" json:"quotas_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1255,6 +1258,13 @@ func (x *RefundRequest) GetReceipt() string {
 		return x.Receipt
 	}
 	return ""
+}
+
+func (x *RefundRequest) GetQuotasOnly() bool {
+	if x != nil {
+		return x.QuotasOnly
+	}
+	return false
 }
 
 // RefundResponse lists the refunds.
@@ -1984,7 +1994,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\brefunded\x18\x03 \x01(\x03R\brefunded\x12\x18\n" +
 	"\acharged\x18\x04 \x01(\x03R\acharged\x12\x1a\n" +
 	"\brepeated\x18\x05 \x01(\bR\brepeated\x12\x12\n" +
-	"\x04held\x18\x06 \x01(\bR\x04held\"\x88\x03\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\"\xa9\x03\n" +
 	"\rRefundRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.RefundRequest.AttributesEntryR\n" +
@@ -1994,7 +2004,9 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12\"\n" +
 	"\rchecked_at_ms\x18\x05 \x01(\x03R\vcheckedAtMs\x12\x18\n" +
-	"\areceipt\x18\x06 \x01(\tR\areceipt\x1a=\n" +
+	"\areceipt\x18\x06 \x01(\tR\areceipt\x12\x1f\n" +
+	"\vquotas_only\x18\a \x01(\bR\n" +
+	"quotasOnly\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +

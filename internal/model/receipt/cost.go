@@ -10,7 +10,7 @@ type Cost uint8
 const (
 	// CostUnknown is in the receipts of releases up to 0.8.0.
 	CostUnknown Cost = iota
-	// CostNothing is a cost of 0, with or without a unit.
+	// CostNothing is a cost of 0 of a policy with a unit. Releases up to 0.11.0 also write it for CostZero.
 	CostNothing
 	// CostOne is the default cost of a check.
 	CostOne
@@ -18,6 +18,8 @@ const (
 	CostSeveral
 	// CostInUnit is any cost above 0 of a policy with a unit.
 	CostInUnit
+	// CostZero is a cost of 0 without a unit.
+	CostZero
 )
 
 // CostOf returns what a check's costs are to a policy with this unit, which may be empty.
@@ -25,8 +27,10 @@ func CostOf(unit string, cost int64, costs map[string]int64) Cost {
 	switch {
 	case unit != "" && costs[unit] > 0:
 		return CostInUnit
-	case unit != "", cost == 0:
+	case unit != "":
 		return CostNothing
+	case cost == 0:
+		return CostZero
 	case cost == 1:
 		return CostOne
 	}

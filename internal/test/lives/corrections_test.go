@@ -17,6 +17,7 @@ type correction struct {
 	*purchase
 	by         proof
 	refund     bool
+	quotasOnly bool // changes no bill
 	trueCost   int64
 	region, id string
 }
@@ -25,6 +26,9 @@ func (c correction) String() string {
 	verb := fmt.Sprintf("settles %d to %d", c.cost, c.trueCost)
 	if c.refund {
 		verb = fmt.Sprint("refunds ", c.cost)
+	}
+	if c.quotasOnly {
+		verb += " to quotas only"
 	}
 	return fmt.Sprintf("%s on %s %s (%s in %s at %s) %s in %s as %q",
 		c.tenant, c.plan, verb, c.result, c.call.region, c.at.UTC().Format("01-02 15:04:05"), c.by, c.region, c.id)
@@ -51,6 +55,7 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	if cost, costs := l.costs(c.trueCost); c.refund {
 		response, err = n.Refund(l.t.Context(), &weirv1.RefundRequest{
 			Attributes: attributes, Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+			QuotasOnly: c.quotasOnly,
 		})
 	} else {
 		response, err = n.Settle(l.t.Context(), &weirv1.SettleRequest{

@@ -183,6 +183,7 @@ func (p *player) lacksCopy(tenant string) bool {
 
 func (p *player) correctionOf(bought *purchase) correction {
 	c := correction{purchase: bought, by: pick(p.Rand, proofs...), refund: p.oneIn(3), region: p.region(), id: p.newID("fix")}
+	c.quotasOnly = c.refund && len(p.purchases)%2 == 0 // a draw would change the lives of TestRareLives
 	if !c.refund {
 		c.trueCost = pick(p.Rand, p.Int64N(bought.cost+1), p.Int64N(bought.cost+1), bought.cost+p.amount())
 	}

@@ -22,6 +22,7 @@ type Request struct {
 	ID         string
 	CheckedAt  time.Time
 	Receipt    string
+	QuotasOnly bool
 }
 
 // extra returns the units to charge to a policy. They are negative for units to give back.
@@ -69,7 +70,7 @@ func (a *Adjuster) Plan(r *Request, t Targets) (steps []Step, err error) {
 
 	for _, l := range t.RateLimits {
 		// A sliding log counts requests and not their costs, so a Settle leaves it alone.
-		if r.extra(l.Policy) != 0 && (l.Kind == Bucket || r.Refund) {
+		if !r.QuotasOnly && r.extra(l.Policy) != 0 && (l.Kind == Bucket || r.Refund) {
 			steps = append(steps, Step{l, func(ctx context.Context) ([]Result, error) {
 				result, err := a.correctRateLimit(ctx, l, r, t.CheckedIn)
 				return []Result{result}, err
