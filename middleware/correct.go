@@ -48,10 +48,38 @@ func Refund(ctx context.Context) error {
 	})
 }
 
-// refundQuotas is Refund for the quotas alone. The check must have had an answer.
+// RefundPortion returns a part of what the request in ctx was charged, as Config.Refund does.
+// See Settle for the conditions.
+func RefundPortion(ctx context.Context, portion Portion) error {
+	switch portion {
+	case RefundNothing:
+		return nil
+	case RefundUnits:
+		return refundUnits(ctx)
+	case RefundAll:
+		return Refund(ctx)
+	case RefundQuotas:
+		return refundQuotas(ctx)
+	}
+	return fmt.Errorf("the portion %d is unknown; use RefundNothing, RefundUnits, RefundQuotas or RefundAll", portion)
+}
+
+func refundUnits(ctx context.Context) error {
+	free := Cost{Units: map[string]int64{}}
+	if a, ok := ctx.Value(admissionKey{}).(*admission); ok {
+		if len(a.check.GetCosts()) == 0 {
+			return nil
+		}
+		for unit := range a.check.GetCosts() {
+			free.Units[unit] = 0
+		}
+	}
+	return Settle(ctx, free)
+}
+
 func refundQuotas(ctx context.Context) error {
 	return correct(ctx, func(ctx context.Context, node nodeapi.Corrector, a *admission) error {
-		if a.res.GetReceipt() == "" { // no quota was charged
+		if a.res.GetReceipt() == "" { // no quota was charged, or no node answered
 			return nil
 		}
 

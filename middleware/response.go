@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Portion is the part of a request's charge that Config.Refund gives back.
+// Portion is the part of a request's charge that Config.Refund or RefundPortion gives back.
 type Portion int
 
 const (
@@ -59,22 +59,12 @@ func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admiss
 	if a.res == nil || a.corrected.Load() {
 		return
 	}
-	var err error
-	switch portion := l.config.Refund(r, status); {
-	case portion == RefundAll:
-		err = Refund(a.attach(ctx))
-	case portion == RefundQuotas:
-		err = refundQuotas(a.attach(ctx))
-	case portion == RefundUnits && l.config.Cost == nil:
+
+	portion := l.config.Refund(r, status)
+	if portion == RefundUnits && l.config.Cost == nil {
 		l.log.Warn(ctx, "RefundUnits has no effect without Config.Cost")
-	case portion == RefundUnits && len(a.check.GetCosts()) > 0:
-		free := Cost{Units: map[string]int64{}}
-		for unit := range a.check.GetCosts() {
-			free.Units[unit] = 0
-		}
-		err = Settle(a.attach(ctx), free)
 	}
-	if err != nil {
+	if err := RefundPortion(a.attach(ctx), portion); err != nil {
 		l.log.Warn(ctx, "a refund failed, and the request stays charged", "status", status, "error", err)
 	}
 }
