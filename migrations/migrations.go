@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
@@ -46,7 +45,7 @@ func Up(ctx context.Context, url string) error {
 
 func run(ctx context.Context, url string, do func(*goose.Provider, *sql.DB) error) error {
 	// The URL may size a coordinator's pool. The server would refuse those parameters.
-	config, err := pgxpool.ParseConfig(url)
+	config, err := pgconfig.Parse(url)
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -23,7 +24,14 @@ const (
 	webhookTimeout = 15 * time.Second
 	minSecretBytes = 24
 	secretRemedy   = `create one with: echo "whsec_$(openssl rand -base64 32)"`
+	passwordRemedy = "percent-encode special characters in a password, such as / as %2F"
 )
+
+// doubtfulHost matches a URL whose host may be a part of its password: a /, ? or # there ends the host early.
+// The URL may be right too, since some receivers have an @ in their path.
+var doubtfulHost = regexp.MustCompile(`^\w+://[^/?#]*:[^/?#]*[/?#].*@`)
+
+var errDoubtfulHost = errors.New("no answer from the receiver, whose URL has an @ after its host; check that it runs, and " + passwordRemedy)
 
 // Webhook posts events to one URL, signed according to Standard Webhooks.
 type Webhook struct {
@@ -38,8 +46,8 @@ func (w *Webhook) Disabled() bool { return w.receiver.isGone() }
 
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.
 func NewWebhook(target string, secrets []string) (*Webhook, error) {
-	if u, err := url.Parse(target); err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("%w: webhook-url: must be an http or https URL", quota.ErrInvalid)
+	if u, err := url.Parse(target); err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
+		return nil, fmt.Errorf("%w: webhook-url: must be an http or https URL without quotes; %s", quota.ErrInvalid, passwordRemedy)
 	}
 	if len(secrets) == 0 {
 		return nil, fmt.Errorf("%w: webhook-secret: is required; %s", quota.ErrInvalid, secretRemedy)
@@ -52,7 +60,7 @@ func NewWebhook(target string, secrets []string) (*Webhook, error) {
 	for _, secret := range secrets {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 		if err != nil || len(key) < minSecretBytes {
-			return nil, fmt.Errorf("%w: webhook-secret: must be at least %d bytes in base64; %s", quota.ErrInvalid, minSecretBytes, secretRemedy)
+			return nil, fmt.Errorf("%w: webhook-secret: must be at least %d bytes in base64, without quotes; %s", quota.ErrInvalid, minSecretBytes, secretRemedy)
 		}
 		signer, err := standardwebhooks.NewWebhookRaw(key)
 		if err != nil {
@@ -85,6 +93,9 @@ func (w *Webhook) send(ctx context.Context, e Event) error {
 	request.Header.Set(standardwebhooks.HeaderWebhookSignature, strings.Join(signatures, " "))
 	response, err := w.client.Do(request)
 	if err != nil {
+		if doubtfulHost.MatchString(w.url) && ctx.Err() == nil { // the error names the host
+			return errDoubtfulHost
+		}
 		if failure, ok := errors.AsType[*url.Error](err); ok {
 			return failure.Err // without the URL, which may contain a token
 		}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/pflag"
 
+	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/policystore"
@@ -31,8 +31,17 @@ func (d *Database) Register(f *pflag.FlagSet) {
 // IsSet reports whether a database is named.
 func (d *Database) IsSet() bool { return d.url != "" || d.file != "" }
 
-// URL returns the database's URL, which is empty when none is named.
-func (d *Database) URL() (string, error) { return credentials.Value("postgres", d.url, d.file) }
+// URL returns the database's URL, which is empty when none is named. It refuses one that is malformed.
+func (d *Database) URL() (string, error) {
+	url, err := credentials.Value("postgres", d.url, d.file)
+	if err != nil || url == "" {
+		return "", err
+	}
+	if _, err := pgconfig.Parse(url); err != nil {
+		return "", fmt.Errorf("%w: --postgres: %w", quota.ErrInvalid, err)
+	}
+	return url, nil
+}
 
 func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
 	url, err := d.URL()
@@ -51,12 +60,12 @@ func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
 	}
 	// Parsing also rereads a password file that the URL or PGPASSFILE names.
 	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
-		login, err := pgconn.ParseConfig(current())
+		login, err := pgconfig.Parse(current())
 		if err != nil {
 			return fmt.Errorf("--postgres: %w", err)
 		}
-		next.User = login.User
-		next.Password = login.Password
+		next.User = login.ConnConfig.User
+		next.Password = login.ConnConfig.Password
 		return nil
 	}
 	return pgxpool.NewWithConfig(ctx, config)

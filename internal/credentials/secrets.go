@@ -25,7 +25,10 @@ func Value(flag, value, file string) (string, error) {
 	if value != "" {
 		return "", fmt.Errorf("--%s and --%[1]s-file are both set, perhaps in the environment; use one", flag)
 	}
-	text, err := os.ReadFile(file) //nolint:gosec // the operator names the file
+	text, err := os.ReadFile(file)                   //nolint:gosec // the operator names the file
+	if err != nil && strings.Contains(file, "://") { // the error would show its password
+		return "", fmt.Errorf("--%s-file: is a URL; name a file that holds it, or use --%[1]s", flag)
+	}
 	if err != nil {
 		return "", fmt.Errorf("--%s-file: %w", flag, err)
 	}

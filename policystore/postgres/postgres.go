@@ -29,7 +29,7 @@ import (
 // Open returns a pool that also works through a transaction pooler: it prepares no
 // statements. The URL's search_path chooses the schema.
 func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
-	config, err := pgxpool.ParseConfig(url)
+	config, err := pgconfig.Parse(url)
 	if err != nil {
 		return nil, fmt.Errorf("%w: postgres: %w", quota.ErrInvalid, err)
 	}

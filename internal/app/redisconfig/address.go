@@ -26,7 +26,7 @@ func (l *redisList) Set(text string) error {
 		*l.values, l.set = nil, true
 	}
 	for value := range strings.SplitSeq(text, ",") {
-		if value = strings.Trim(value, "\" \t\r\n"); value != "" {
+		if value = strings.Trim(value, "\"' \t\r\n"); value != "" {
 			*l.values = append(*l.values, value)
 		}
 	}
@@ -65,7 +65,7 @@ var errRedisAddress = errors.New("must be host:port or redis[s]://user:password@
 
 func parseRedisAddress(value, defaultPort string) (string, redisURL, error) {
 	if !strings.Contains(value, "://") {
-		if strings.ContainsAny(value, "@/") {
+		if strings.ContainsAny(value, "@/=") {
 			return "", redisURL{}, errRedisAddress
 		}
 		value = "redis://" + strings.ReplaceAll(value, "%", "%25") // as in an IPv6 zone

@@ -139,6 +139,8 @@ func TestRedisFlags(t *testing.T) {
 		`--redis=redis://u:hunter"2@a`:                        "percent-encode",
 		"--redis=redis://u:1,hunter2@a":                       "percent-encode",
 		"--redis=redis://u:1#hunter2@a":                       "percent-encode",
+		"--redis=redis://u:p@hunter/2@a":                      "percent-encode",
+		"--redis=a:1,password=hunter2":                        "must be host:port or",
 		"--redis=redis://a?password=hunter2":                  "has a query",
 		"--redis=redis://hunter2@a":                           "a user but no password",
 		"--redis=redis://a/1,redis://:hunter2@b":              "address 2 differs",
@@ -150,6 +152,16 @@ func TestRedisFlags(t *testing.T) {
 		_, err := redisOptions(t, flags)
 		require.ErrorContains(t, err, want, flags)
 		assert.NotContains(t, err.Error(), "hunter")
+	}
+}
+
+func TestAURLMayHaveQuotesAndAnAtSignInItsPassword(t *testing.T) {
+	for _, quote := range []string{"", `"`, "'"} {
+		options, err := redisOptions(t, "--redis="+quote+"redis://u:p@ss@a:1/2"+quote)
+
+		require.NoError(t, err)
+		assert.Equal(t, []string{"a:1"}, options.Addrs)
+		assert.Equal(t, "p@ss", options.Password)
 	}
 }
 
