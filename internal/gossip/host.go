@@ -18,13 +18,16 @@ import (
 // lookupTimeout bounds the wait of a starting member for DNS.
 const lookupTimeout = 2 * time.Second
 
+// localGateway matches the first address of a unique local IPv6 network, whose prefix is usually random.
+const localGateway = `f[cd][0-9a-f]{2}:[0-9a-f:]*:1`
+
 // guestBridge matches the name and address of a bridge that only this host's containers or virtual
 // machines reach. A bridge with an address of the operator's choice may be routed between hosts.
 var guestBridge = regexp.MustCompile(`^(` + strings.Join([]string{
-	`(docker0|docker_gwbridge|br-[0-9a-f]{12}) (172\.\d+\.0|192\.168\.\d+)\.1`,
-	`(cni-)?podman\d+ 10\.8[89]\.\d+\.1`,
-	`virbr0 192\.168\.122\.1`,
-	`(lxc|lxd|incus)br0 10\.\d+\.\d+\.1`,
+	`(docker0|docker_gwbridge|br-[0-9a-f]{12}) (172\.\d+\.0\.1|192\.168\.\d+\.1|` + localGateway + `)`,
+	`(cni-)?podman\d+ (10\.8[89]\.\d+\.1|` + localGateway + `)`,
+	`virbr0 (192\.168\.122\.1|` + localGateway + `)`,
+	`(lxc|lxd|incus)br\d+ (10\.\d+\.\d+\.1|` + localGateway + `)`,
 }, "|") + `)$`)
 
 // hostAddress is an address of a network interface that is up.

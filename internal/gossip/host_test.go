@@ -11,6 +11,7 @@ import (
 func TestTheAddressThatAHostAdvertises(t *testing.T) {
 	const (
 		docker = "docker0=172.17.0.1/16"
+		lxd    = "lxdbr0=10.47.3.1/24 lxdbr0=fd42:7a1c:9e0b:52d4::1/64"
 		ipv4   = "eth0=203.0.113.1/24"
 		ipv6   = "eth0=2001:db8::1/64"
 	)
@@ -25,6 +26,14 @@ func TestTheAddressThatAHostAdvertises(t *testing.T) {
 			private: "br-0123456789ab=172.18.0.1/16 podman0=10.88.0.1/16 virbr0=192.168.122.1/24 lxdbr0=10.47.3.1/24",
 			public:  ipv4, want: "203.0.113.1",
 		},
+		"LXD's bridge in both families":     {private: lxd, public: ipv4, named: "203.0.113.2", want: "203.0.113.1"},
+		"LXD's bridge and public IPv6":      {private: lxd, public: ipv6, want: "2001:db8::1"},
+		"LXD's bridge before a VPN in IPv6": {private: lxd + " wg0=fd00:8::1/64", public: ipv4, want: "fd00:8::1"},
+		"other bridges in IPv6": {
+			private: "docker0=fd3c:9a1:77e2::1/64 br-0123456789ab=fd3c:9a1:77e2:1::1/64 podman1=fd52:2a5a:747e:3acd::1/64 " +
+				"virbr0=fd00:122::1/64 lxcbr0=fc11:4514:1919:810::1/64 incusbr1=fd42:1:2:3::1/64",
+			public: ipv4, want: "203.0.113.1",
+		},
 		"only public IPv4":      {public: ipv4, want: "203.0.113.1"},
 		"only public IPv6":      {public: ipv6, want: "2001:db8::1"},
 		"both families":         {public: ipv6 + " " + ipv4, named: "::1 2001:db8::2,203.0.113.2", want: "203.0.113.1"},
@@ -34,6 +43,9 @@ func TestTheAddressThatAHostAdvertises(t *testing.T) {
 		"a private network beside a public one": {private: "eth1=10.0.0.1/24 " + docker, public: ipv4, named: "203.0.113.2", want: "10.0.0.1"},
 		"a container or pod":                    {private: "eth0=172.17.0.2/16", want: "172.17.0.2"},
 		"a seed in a container":                 {private: docker, public: ipv4, named: "203.0.113.2 172.17.0.2", want: "172.17.0.1"},
+		"a seed in an LXD guest, in IPv6":       {private: lxd, public: ipv4, named: "fd42:7a1c:9e0b:52d4::9", want: "fd42:7a1c:9e0b:52d4::1"},
+		"an LXD guest":                          {private: "eth0=fd42:7a1c:9e0b:52d4::9/64", want: "fd42:7a1c:9e0b:52d4::9"},
+		"a bridge to the office, in IPv6":       {private: "br0=fd00:1::1/64", public: ipv4, want: "fd00:1::1"},
 		"a routed Docker bridge":                {private: "docker0=172.17.42.1/24", public: ipv4, want: "172.17.42.1"},
 		"the bridge of a pod network":           {private: "cni0=10.244.1.1/24", public: ipv4, want: "10.244.1.1"},
 		"a bridge to the office":                {private: "br0=192.168.1.1/24", public: ipv4, want: "192.168.1.1"},

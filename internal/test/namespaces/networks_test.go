@@ -4,6 +4,7 @@ package namespaces_test
 
 import (
 	"crypto/rand"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -119,6 +120,24 @@ func TestAPrivateNetworkKeepsItsAddresses(t *testing.T) {
 	assert.Equal(t, 5, admitted("login", m1, m2))
 	assert.Equal(t, []string{"10.1.0.1"}, gossipHosts(t, m1))
 	assert.Equal(t, []string{"10.1.0.2"}, gossipHosts(t, m2))
+}
+
+func TestHostsBesideLXDAdvertiseTheirPublicAddresses(t *testing.T) {
+	t.Parallel()
+	m1, m2 := newMachines(t, "203.0.113.9/24", "203.0.113.10/24")
+	for i, m := range []*machine{m1, m2} {
+		m.addBridge("lxdbr0", fmt.Sprintf("10.47.%d.1/24", i))
+		require.NoError(t, m.Configure(t.Context(), fmt.Sprintf("address add fd42:7a1c:9e0b:%d::1/64 dev lxdbr0 nodad", i+1)))
+	}
+
+	m1.startNode("us", "")
+	m2.startNode("eu", "--join m1.example:7947")
+	m1.awaitBothRegions()
+	m2.awaitBothRegions()
+
+	assert.Equal(t, 5, admitted("login", m1, m2))
+	assert.Equal(t, []string{m1.IP()}, gossipHosts(t, m1))
+	assert.Equal(t, []string{m2.IP()}, gossipHosts(t, m2))
 }
 
 func TestAHostAndItsContainerStayOneCluster(t *testing.T) {
