@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 )
 
@@ -12,22 +13,22 @@ import (
 type ProxyError struct {
 	// Proxy is a host and port, without the password that its URL may have.
 	Proxy string
-	// Variable is the environment variable that names the proxy.
-	Variable string
+	// Variable is the environment variable that names the proxy, and Exceptions the one for hosts that bypass it.
+	Variable, Exceptions string
 	// Host is that of the request.
 	Host string
 	Err  error
 }
 
 func (e *ProxyError) Error() string {
-	return fmt.Sprintf("through the proxy %s, since %s is set and NO_PROXY lacks %s: %v", e.Proxy, e.Variable, e.Host, e.Err)
+	return fmt.Sprintf("through the proxy %s, since %s is set and %s lacks %s: %v", e.Proxy, e.Variable, e.Exceptions, e.Host, e.Err)
 }
 
 func (e *ProxyError) Unwrap() error { return e.Err }
 
 // Remedy is for the process that has sent the request.
 func (e *ProxyError) Remedy() string {
-	return fmt.Sprintf("if that host is up, add all nodes and coordinators to NO_PROXY and restart, or let the proxy %s reach them", e.Proxy)
+	return fmt.Sprintf("if that host is up, add all nodes and coordinators to %s and restart, or let the proxy %s reach them", e.Exceptions, e.Proxy)
 }
 
 // ReportProxy makes every request that fails at or behind a proxy return a ProxyError. report gets
@@ -45,12 +46,30 @@ func (t *Transport) blameProxy(r *http.Request, response *http.Response, err err
 		_ = response.Body.Close()
 		err = errors.New("the answer is " + response.Status)
 	}
-	failure := &ProxyError{Proxy: proxy.Host, Variable: strings.ToUpper(r.URL.Scheme) + "_PROXY", Host: r.URL.Hostname(), Err: err}
+	failure := &ProxyError{Proxy: proxy.Host, Host: r.URL.Hostname(), Err: err}
+	failure.Variable, failure.Exceptions = proxyVariables(r.URL.Scheme)
 
 	if r.Context().Err() == nil {
 		t.report(r.Context(), failure)
 	}
 	return nil, failure
+}
+
+// proxyVariables returns the spellings that apply. Go reads the lower-case one only if the upper-case one
+// is empty, so a user who sets NO_PROXY hides their no_proxy.
+func proxyVariables(scheme string) (proxy, exceptions string) {
+	proxy = strings.ToUpper(scheme) + "_PROXY"
+	if os.Getenv(proxy) == "" {
+		proxy = strings.ToLower(proxy)
+	}
+
+	switch {
+	case os.Getenv("NO_PROXY") != "":
+		return proxy, "NO_PROXY"
+	case os.Getenv("no_proxy") != "", proxy == strings.ToLower(proxy):
+		return proxy, "no_proxy"
+	}
+	return proxy, "NO_PROXY"
 }
 
 // isErrorPage reports whether a response is a refusal or failure that no RPC handler has written.

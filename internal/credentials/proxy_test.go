@@ -2,16 +2,54 @@ package credentials
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
+// setProxyVariables leaves only the named variables set. No test's transport reads them for its requests.
+func setProxyVariables(t *testing.T, names string) {
+	t.Helper()
+	for _, name := range []string{"HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"} {
+		t.Setenv(name, "")
+	}
+	for name := range strings.FieldsSeq(names) {
+		t.Setenv(name, "localhost")
+	}
+}
+
+func TestTheHintNamesTheVariablesThatApply(t *testing.T) {
+	for set, want := range map[string][2]string{
+		"HTTP_PROXY":                              {"HTTP_PROXY", "NO_PROXY"},
+		"http_proxy":                              {"http_proxy", "no_proxy"},
+		"http_proxy no_proxy":                     {"http_proxy", "no_proxy"},
+		"HTTP_PROXY no_proxy":                     {"HTTP_PROXY", "no_proxy"},
+		"http_proxy NO_PROXY":                     {"http_proxy", "NO_PROXY"},
+		"HTTP_PROXY http_proxy NO_PROXY no_proxy": {"HTTP_PROXY", "NO_PROXY"},
+	} {
+		t.Run(set, func(t *testing.T) {
+			setProxyVariables(t, set)
+			transport := &Transport{proxy: http.ProxyURL(&url.URL{Host: "proxy:3128"}), report: func(context.Context, *ProxyError) {}}
+			request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://n1.example", http.NoBody)
+
+			_, err := transport.blameProxy(request, nil, io.EOF) //nolint:bodyclose // there is no response
+
+			var failure *ProxyError
+			require.ErrorAs(t, err, &failure)
+			assert.Contains(t, failure.Error(), want[0]+" is set and "+want[1]+" lacks n1.example")
+			assert.Contains(t, failure.Remedy(), "coordinators to "+want[1])
+		})
+	}
+}
+
 func TestAFailureAtAProxyNamesIt(t *testing.T) {
+	setProxyVariables(t, "HTTP_PROXY HTTPS_PROXY")
 	for name, c := range map[string]struct {
 		scheme      string
 		status      int
