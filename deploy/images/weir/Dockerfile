@@ -3,7 +3,7 @@
 #	docker build -f deploy/images/weir/Dockerfile --build-arg VERSION=v1.2.3 -t weir:v1.2.3 .
 #
 # It holds the static binary, which embeds the time zone database, and the public CA certificates.
-ARG GO_IMAGE=golang:1.26.8-bookworm
+ARG GO_IMAGE=golang:1.26.12-bookworm
 FROM ${GO_IMAGE} AS build
 ARG GOPROXY
 WORKDIR /src
