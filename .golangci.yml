@@ -4,7 +4,7 @@ version: "2"
 
 run:
   timeout: 60m # CI runs it at the lowest priority
-  build-tags: [compat, quotas, customers, homes, networks, lockouts, leases, inclusions, interop]
+  build-tags: [compat, interop]
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

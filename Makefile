@@ -1,8 +1,6 @@
 # Everything a developer runs. `make` alone lists the targets.
 
 GOVULNCHECK_VERSION := 1.11.0
-# The releases that make compat protects.
-RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f 37c41b799dc90a7668509c4beee89e7fe89b594e 16746a9d39eadb5415d155889dc5c170033d18fe c78dc77f5471eb64728a4b6b5f45b9290398c1f4 055e062d9084c6655edd83ff4e051906e0337c2c 2b9aba9d8d0cbb5b33ccf5ce746b8279ce2a89f9 41ce0bcfd3ce50eea8d3077df50f57cf939941ac 3a074db6c2fb293f81f2a1d5d769342c37aa4469 d583a883a0fa54f8ed58dafb5c094e76e13356ef f9154a705b5e612fa2f3df3ac62297d0512d53ba
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -33,8 +31,8 @@ test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned p
 quick: ## run the tests that need no servers
 	go test -short ./...
 
-compat: ## check the API, flags, routes, stored data, mixed clusters and clients against each release (needs Python and Node.js)
-	@scripts/compat.sh $(RELEASED)
+compat: ## check programs and a mixed cluster against the last release, and the stored data of every release (needs Python and Node.js)
+	@scripts/compat.sh
 
 soak: ## test 10,000 random schedules and 20,000 customer lives against their oracles, and 1,000 membership changes
 	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/test/lives

@@ -54,7 +54,6 @@ edit docs/upgrades.md "s/(data from 0\.1\.0 to )[0-9.]+/\1$version/"
 
 if [ $# = 2 ]; then
 	edit CHANGELOG.md "s/^## $version$/& (commit ${commit:0:7})/"
-	edit Makefile "s/^RELEASED := .*/& $commit/"
 else
 	old_tables
 fi

@@ -1,22 +1,16 @@
-//go:build compat && quotas
+//go:build compat
 
 package compat
 
 import (
 	"fmt"
-	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
-// schedulesSchema is the first with calendar changes that wait for the end of a period.
-const schedulesSchema = 5
-
-// A billing day from the release keeps its period beside a temporary override, and changes only when every node can follow.
+// A billing day from the release keeps its period beside a temporary override, and changes in a mixed cluster.
 func TestBillingDaysSurviveAnUpgrade(t *testing.T) {
 	t.Parallel()
 	c, day := newCluster(t), (time.Now().Day()+7)%28+1
@@ -34,16 +28,7 @@ func TestBillingDaysSurviveAnUpgrade(t *testing.T) {
 	awaitBalances(t, []*account{a}, oldNode, newNode)
 	a.spend(t, 4, oldNode, newNode)
 
-	move := func() error {
-		_, err := harness.Output(exec.CommandContext(t.Context(), current, "override", "set", "monthly", "acme",
-			"-n", "resetDay=31", "--server", control.URL, "--token", c.Token))
-		return err
-	}
-	if schema < schedulesSchema {
-		require.ErrorContains(t, move(), "us-old")
-		oldNode.Stop()
-	}
-	require.Eventually(t, func() bool { return move() == nil }, time.Minute, time.Second)
+	c.admin(t, current, control, "override set monthly acme -n resetDay=31")
 	a.exhaust(t, newNode)
 	c.awaitBills(t, control, []*account{a})
 	require.Regexp(t, fmt.Sprintf(`(,\d+-\d+-%02dT00:00:00Z){2},`, day), c.admin(t, current, control, "usage export"))

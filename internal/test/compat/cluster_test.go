@@ -22,18 +22,15 @@ import (
 
 var (
 	released, current string
-	// schema is the number of the release's migrations.
-	schema int
-	// version and source are the number and the folder of the release to record.
+	// version and source are the number and the folder of the release.
 	version, source string
 )
 
 func TestMain(m *testing.M) {
 	flag.StringVar(&released, "released", "", "path of the released weir binary")
 	flag.StringVar(&current, "current", "", "path of the current weir binary")
-	flag.IntVar(&schema, "schema", 0, "version of the released database schema")
-	flag.StringVar(&version, "version", "", "number of the release to record")
-	flag.StringVar(&source, "source", "", "folder with the source of the release to record")
+	flag.StringVar(&version, "version", "", "number of the release")
+	flag.StringVar(&source, "source", "", "folder with the source of the release")
 	testenv.Main(m)
 }
 

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers
+//go:build compat
 
 package compat
 

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes
+//go:build compat
 
 package compat
 
@@ -86,20 +86,18 @@ func restoreFile(t *testing.T, first, next string) {
 
 	postgres("pg_restore", "--clean", "--single-transaction", dump)
 	awaitDecisions(t, key, 0, node)
-	blocked := []string{"203.0.113.7"}
-	if schema >= overdraftsSchema {
-		blocked = append(blocked, "203.0.113.8")
-		c.admin(t, first, control, "block ip=203.0.113.8")
-		require.Eventually(t, func() bool {
-			changes, _ := os.ReadFile(c.snapshot("us-1") + ".since-restore")
-			return strings.Contains(string(changes), "203.0.113.8")
-		}, time.Minute, 50*time.Millisecond)
-		postgres("pg_restore", "--clean", "--single-transaction", dump) // only that file has the block now
-		require.Eventually(t, func() bool {
-			res, err := node.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"ip": "203.0.113.8"}})
-			return err == nil && res.GetAllowed()
-		}, time.Minute, 50*time.Millisecond)
-	}
+
+	blocked := []string{"203.0.113.7", "203.0.113.8"}
+	c.admin(t, first, control, "block ip=203.0.113.8")
+	require.Eventually(t, func() bool {
+		changes, _ := os.ReadFile(c.snapshot("us-1") + ".since-restore")
+		return strings.Contains(string(changes), "203.0.113.8")
+	}, time.Minute, 50*time.Millisecond)
+	postgres("pg_restore", "--clean", "--single-transaction", dump) // only that file has the block now
+	require.Eventually(t, func() bool {
+		res, err := node.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"ip": "203.0.113.8"}})
+		return err == nil && res.GetAllowed()
+	}, time.Minute, 50*time.Millisecond)
 	node.Stop()
 	control.Stop()
 	require.FileExists(t, c.snapshot("us-1")+".before-restore")

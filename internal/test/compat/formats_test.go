@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && networks
+//go:build compat
 
 package compat
 

@@ -4,7 +4,6 @@ package compat
 
 import (
 	"crypto/rand"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,30 +15,14 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-// quotasSchema is that of the first release that accepts a borrowWait above 300ms.
-const quotasSchema = 4
-
-// homesSchema is that of release 0.4.0, the first with learned homes, manager tokens and bound receipts.
-const homesSchema = 16
-
-// overdraftsSchema is that of release 0.5.0, the first with overdrafts, pending changes and the file since-restore.
-const overdraftsSchema = 20
-
-// wholeLimitsSchema is that of release 0.6.0, the first whose nodes each offer the whole limit without Redis.
-const wholeLimitsSchema = 22
-
 // homePolicies writes a policy file and returns its path. Nothing refills during a test, so all counts are exact.
 // The longest borrowWait keeps a check from passing without its tokens after a slow heartbeat.
 func homePolicies(t *testing.T) string {
 	t.Helper()
-	borrowWait := "2s"
-	if schema < quotasSchema {
-		borrowWait = "300ms"
-	}
 	path := filepath.Join(t.TempDir(), "homes.yaml")
-	require.NoError(t, os.WriteFile(path, fmt.Appendf(nil, `policies:
-  - { id: follows, match: { policy: follows }, key: [customer], capacity: 90, refillPerDay: 90, borrowWait: %s, onStoreFailure: local }
-`, borrowWait), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(`policies:
+  - { id: follows, match: { policy: follows }, key: [customer], capacity: 90, refillPerDay: 90, borrowWait: 2s, onStoreFailure: local }
+`), 0o600))
 	return path
 }
 
@@ -110,27 +93,19 @@ func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 	assert.GreaterOrEqual(t, won, 3.0)
 
 	replace(released, 1)
-	balance := 70
-	if schema < homesSchema {
-		balance = 30 // the home's share of it
-		assert.Equal(t, 40, spend(40, "new", nodes[0]))
-		assert.Empty(t, homeOf(t, nodes[0], "new"))
-	} else {
-		awaitClaims(t, nodes[1], nodes[2])
-		awaitClaims(t, nodes[2], nodes[1])
-		awaitClaims(t, nodes[0], nodes[1])
-		learnHome(t, 40, "new", nodes[0], nodes[1])
-		learnHome(t, 20, "released home", nodes[1], nodes[2])
-		learnHome(t, 20, "upgraded", nodes[1], nodes[2])
-		requireBalance(t, balance, customer("follows", "released home"), nodes...)
-	}
+	const balance = 70
+	awaitClaims(t, nodes[1], nodes[2])
+	awaitClaims(t, nodes[2], nodes[1])
+	awaitClaims(t, nodes[0], nodes[1])
+	learnHome(t, 40, "new", nodes[0], nodes[1])
+	learnHome(t, 20, "released home", nodes[1], nodes[2])
+	learnHome(t, 20, "upgraded", nodes[1], nodes[2])
+	requireBalance(t, balance, customer("follows", "released home"), nodes...)
 	requireBalance(t, balance, customer("follows", "mixed"), nodes...)
 	requireBalance(t, 50, customer("follows", "new"), nodes...)
 
 	replace(released, 0, 2)
-	if schema >= overdraftsSchema {
-		awaitHeartbeats()
-	}
+	awaitHeartbeats()
 	requireBalance(t, balance, customer("follows", "rolled back"), nodes...)
 	assert.Zero(t, spend(6, "spent", nodes...))
 
@@ -139,7 +114,5 @@ func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 	for _, name := range []string{"mixed", "rolled back", "spent", "new"} {
 		assert.Zero(t, spend(6, name, nodes...), name)
 	}
-	if schema >= homesSchema {
-		requireBalance(t, balance, customer("follows", "upgraded"), nodes...)
-	}
+	requireBalance(t, balance, customer("follows", "upgraded"), nodes...)
 }

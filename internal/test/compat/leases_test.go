@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && leases
+//go:build compat
 
 package compat
 

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && lockouts
+//go:build compat
 
 package compat
 

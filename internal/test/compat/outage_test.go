@@ -1,4 +1,4 @@
-//go:build compat && homes
+//go:build compat
 
 package compat
 
@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // outageLimit is that of the policies in this file. Nothing refills during a test.
@@ -45,7 +44,7 @@ func awaitPortion(t *testing.T, portion int, policy string, nodes ...*server) {
 }
 
 // Redis is down while one of a region's two nodes is upgraded and rolled back. The other region keeps the release.
-func TestTheWholeLimitWithoutRedisWaitsForTheUpgradeAndEndsWithARollback(t *testing.T) {
+func TestTheWholeLimitWithoutRedisSurvivesUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	control := c.coordinator(t, released, "old")
@@ -56,34 +55,28 @@ func TestTheWholeLimitWithoutRedisWaitsForTheUpgradeAndEndsWithARollback(t *test
 	first, second, elsewhere := c.node(t, current, "us-1", control), c.node(t, released, "us-2", control), c.node(t, released, "eu-1", control)
 	awaitRegions(t, 2, first, second, elsewhere)
 	awaitRevision(t, 1, first, second, elsewhere)
-	expect := func(portion int) {
+	expect := func() {
 		for _, policy := range []string{"bucket", "log"} {
-			awaitPortion(t, portion, policy, first, second)
+			awaitPortion(t, outageLimit, policy, first, second)
 		}
 	}
 
-	besideRelease := outageLimit
-	if schema < wholeLimitsSchema {
-		besideRelease /= 2
-	}
-
 	c.redis["us"].Kill()
-	expect(besideRelease)
+	expect()
 
 	second.Stop()
 	second = c.node(t, current, "us-2", control)
-	expect(outageLimit)
+	expect()
 
 	second.Stop()
 	second = c.node(t, released, "us-2", control)
-	expect(besideRelease)
+	expect()
 
 	require.NoError(t, c.redis["us"].Start())
-	expect(outageLimit)
+	expect()
 }
 
-// A release before 0.6.0 cannot read the field overdraft on a sliding log, so a coordinator refuses it while such a node runs.
-func TestALogWithoutOverdraftWaitsForTheUpgradeAndSurvivesAnOlderCoordinator(t *testing.T) {
+func TestALogWithoutOverdraftSurvivesAnOlderCoordinator(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	run(t, current, "migrate", "--postgres", c.Database)
@@ -92,21 +85,7 @@ func TestALogWithoutOverdraftWaitsForTheUpgradeAndSurvivesAnOlderCoordinator(t *
 	c.admin(t, current, control, "policy apply -f "+policyFile(t, log+" }"))
 	first, second := c.node(t, current, "us-1", control), c.node(t, released, "us-2", control)
 	awaitRevision(t, 1, first, second)
-	strict := policyFile(t, log+", overdraft: false }")
-	c.Binary = current // of Command
-	apply := func(flags ...string) error {
-		_, err := harness.Output(c.Command(t.Context(), append([]string{"policy", "apply", "-f", strict}, flags...)...))
-		return err
-	}
-	if schema < wholeLimitsSchema {
-		require.Eventually(t, func() bool { return apply("--dry-run") != nil }, time.Minute, 50*time.Millisecond, "the coordinator hears of the node")
-		require.ErrorContains(t, apply(), "node us/us-2")
-		awaitPortion(t, outageLimit, "log", first, second)
-
-		second.Stop()
-		second = c.node(t, current, "us-2", control)
-	}
-	require.Eventually(t, func() bool { return apply() == nil }, time.Minute, 100*time.Millisecond)
+	c.admin(t, current, control, "policy apply -f "+policyFile(t, log+", overdraft: false }"))
 	awaitRevision(t, 2, first, second)
 	c.redis["us"].Kill()
 	awaitPortion(t, outageLimit/2, "log", first, second)

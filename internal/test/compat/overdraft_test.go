@@ -1,4 +1,4 @@
-//go:build compat && homes
+//go:build compat
 
 package compat
 
@@ -15,8 +15,8 @@ import (
 )
 
 // Each region has 30 of a bucket's 90 tokens. While eu is cut off, it can neither borrow nor repay, so its debts meet the rollback.
-// A release that has overdrafts stays in the cluster meanwhile.
-func TestOverdraftsWaitForTheUpgradeAndSurviveARollback(t *testing.T) {
+// A released node stays in the cluster meanwhile.
+func TestOverdraftsSurviveARollback(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.Network = &harness.Network{RoundTrip: func(string, string) time.Duration { return 0 }}
@@ -36,23 +36,9 @@ func TestOverdraftsWaitForTheUpgradeAndSurviveARollback(t *testing.T) {
 	}
 
 	awaitCluster()
-	awayBalance := 90 - 20 - 50
-	if schema < overdraftsSchema {
-		learnHome(t, 20, "away and mixed", us, eu)
-		c.Network.Cut("eu")
-		for _, name := range []string{"divided and mixed", "away and mixed"} {
-			assert.False(t, checkInEU(name, 50).GetAllowed(), name)
-		}
-		c.Network.Heal()
-
-		ap.Stop()
-		ap = c.node(t, current, "ap-1", control)
-		awaitCluster()
-		awayBalance = 90 - 20 // the rollback forgives the debt of an away copy
-	}
 	learnHome(t, 20, "away", us, eu)
 	c.Network.Cut("eu")
-	require.Eventually(t, func() bool { return checkInEU(rand.Text(), 50).GetAllowed() }, time.Minute, 200*time.Millisecond, "eu hears of the upgrade")
+	require.Eventually(t, func() bool { return checkInEU(rand.Text(), 50).GetAllowed() }, time.Minute, 200*time.Millisecond)
 	for _, name := range []string{"divided", "away"} {
 		decision := checkInEU(name, 50)
 		require.True(t, decision.GetAllowed(), name)
@@ -68,7 +54,7 @@ func TestOverdraftsWaitForTheUpgradeAndSurviveARollback(t *testing.T) {
 	assert.Equal(t, "us", homeOf(t, eu, "away"))
 	requireBalance(t, 90-50, customer("follows", "divided"), eu) // a part pays its debt
 	assert.Zero(t, admitted(t, 6, customer("follows", "divided"), eu, us, ap))
-	requireBalance(t, awayBalance, customer("follows", "away"), eu, us, ap)
+	requireBalance(t, 90-20-50, customer("follows", "away"), eu, us, ap)
 	for region, redis := range c.redis {
 		log, err := redis.Log()
 		require.NoError(t, err)

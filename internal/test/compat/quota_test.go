@@ -1,4 +1,4 @@
-//go:build compat && quotas
+//go:build compat
 
 package compat
 

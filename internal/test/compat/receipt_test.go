@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers
+//go:build compat
 
 package compat
 
@@ -29,10 +29,7 @@ func TestReceiptsCrossVersions(t *testing.T) {
 	c.applyQuotas(t, oldCoordinator)
 	awaitRevision(t, 1, nodes...)
 
-	version := byte(4)
-	if schema < homesSchema {
-		version = 3
-	}
+	const version = byte(4)
 	var accounts []*account
 	for i, issuer := range nodes {
 		policy, key := quotaPolicies[i%len(quotaPolicies)], map[string]string{"apiKey": "key-" + issuer.Name}

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && leases && inclusions
+//go:build compat
 
 package compat
 
@@ -26,40 +26,31 @@ const never = "800000h"
 // A release that stores something new adds a step here. Its promises must not depend on
 // the date: loadRedis stops the clock of rate limits, but periods end and overrides expire.
 func TestRecordRelease(t *testing.T) {
-	require.NotEmpty(t, version, "run scripts/compat.sh record COMMIT")
 	r := newRecorder(t)
-	for _, step := range []struct {
-		since string
-		play  func(*testing.T)
-	}{
-		{"0.4.0", r.restoreDatabase},
-		{"0.1.0", r.rateLimits},
-		{"0.2.0", r.quotas},
-		{"0.3.0", r.customers},
-		{"0.3.0", r.receipts},
-		{"0.4.0", r.homes},
-		{"0.5.0", r.capsAndPendingChanges},
-		{"0.6.0", r.networks},
-		{"0.7.0", r.locks},
-		{"0.8.0", r.leasedAndUnusedRecords},
-		{"0.9.0", r.earlierUsage},
-		{"0.10.0", r.plannedAmountsAndEndedKeys},
-		{"0.6.0", r.history},
-		{"0.3.0", r.journals},
-		{"0.1.0", r.listings},
-		{"0.5.0", r.debts},
-		{"0.1.0", r.dump},
-		{"0.6.0", r.usageOfARunningNode},
-		{"0.1.0", r.crash},
-		{"0.4.0", r.usageOfAStoppedNode},
-		{"0.4.0", r.secret},
-	} {
-		if since(step.since) {
-			step.play(t)
-		}
-	}
-
-	r.files[surfaceFile] = recordSurface(t)
+	r.restoreDatabase(t)
+	r.rateLimits(t)
+	r.quotas(t)
+	r.customers(t)
+	r.receipts(t)
+	r.homes(t)
+	r.capsAndPendingChanges(t)
+	r.networks(t)
+	r.locks(t)
+	r.leasedAndUnusedRecords(t)
+	r.earlierUsage(t)
+	r.plannedAmountsAndEndedKeys(t)
+	r.keptReview(t)
+	r.slotsByAddress(t)
+	r.history(t)
+	r.journals(t)
+	r.listings(t)
+	r.debts(t)
+	r.dump(t)
+	r.usageOfARunningNode(t)
+	r.crash(t)
+	r.usageOfAStoppedNode(t)
+	r.secret(t)
+	r.heldInvoice(t)
 	r.save(t)
 }
 
@@ -75,10 +66,8 @@ type recorder struct {
 func newRecorder(t *testing.T) *recorder {
 	t.Helper()
 	r := &recorder{cluster: clusterOf(t, released), files: map[string]string{}}
-	r.promises = promises{Bills: map[string]bill{}, Unreported: map[string]int{}}
-	if since("0.5.0") {
-		r.Network = &harness.Network{RoundTrip: func(string, string) time.Duration { return 0 }}
-	}
+	r.promises = promises{Bills: map[string]bill{}, Unreported: map[string]int{}, History: map[string]string{}}
+	r.Network = &harness.Network{RoundTrip: func(string, string) time.Duration { return 0 }}
 
 	database, err := r.Postgres(t.Context(), harness.Host{}, "timezone=UTC")
 	require.NoError(t, err)
@@ -101,39 +90,41 @@ func (r *recorder) do(t *testing.T, commands ...string) {
 	}
 }
 
-// laterPolicies are those of the steps, by the first release that has them.
-var laterPolicies = [][2]string{
-	{"0.2.0", fmt.Sprintf("id: monthly, match: { policy: monthly }, key: [customer], algorithm: quota, limit: 30, period: month, resetDay: %d", policyResetDay)},
-	{"0.2.0", "id: credits, match: { policy: credits }, key: [customer], algorithm: quota, limit: 30, period: lifetime"},
-	{"0.3.0", "id: filler, limit: 1/day, scope: regional, match: { policy: " + strings.Repeat("x", journaledSize) + " }"},
-	{"0.6.0", "id: network, match: { policy: network }, key: ip, ipv4Prefix: 24, ipv6Prefix: 48, capacity: 10, refillPerDay: 10"},
-	{"0.7.0", "id: login, match: { policy: login }, key: customer, algorithm: sliding-log, limit: 3, window: 5s, lockFor: 24h"},
-	{"0.8.0", "id: narrow, match: { door: narrow }, key: ip, limit: 1/day, scope: regional"},
-	{"0.9.0", "id: soft, match: { policy: soft }, key: customer, algorithm: quota, limit: 30, period: lifetime, soft: true"},
-	{"0.10.0", `id: members, match: { door: members, weir.known: "" }, key: customer, algorithm: concurrency, limit: 0, scope: regional`},
+// closedPolicies are those of the steps that deny without Redis.
+var closedPolicies = []string{
+	fmt.Sprintf("id: monthly, match: { policy: monthly }, key: [customer], algorithm: quota, limit: 30, period: month, resetDay: %d", policyResetDay),
+	"id: credits, match: { policy: credits }, key: [customer], algorithm: quota, limit: 30, period: lifetime",
+	"id: filler, limit: 1/day, scope: regional, match: { policy: " + strings.Repeat("x", journaledSize) + " }",
+	"id: network, match: { policy: network }, key: ip, ipv4Prefix: 24, ipv6Prefix: 48, capacity: 10, refillPerDay: 10",
+	"id: login, match: { policy: login }, key: customer, algorithm: sliding-log, limit: 3, window: 5s, lockFor: 24h",
+	"id: narrow, match: { door: narrow }, key: ip, limit: 1/day, scope: regional",
+	"id: soft, match: { policy: soft }, key: customer, algorithm: quota, limit: 30, period: lifetime, soft: true",
+	`id: members, match: { door: members, weir.known: "" }, key: customer, algorithm: concurrency, limit: 0, scope: regional`,
+	"id: lite, match: { policy: lite }, key: customer, algorithm: quota, limit: 30, period: lifetime, overflow: extra",
+	"id: extra, match: { policy: lite }, key: customer, algorithm: quota, limit: 30, period: lifetime",
+	"id: visits, match: { route: /visits }, key: ip, algorithm: concurrency, limit: 3, lease: 1h, scope: regional",
 }
 
 func (r *recorder) applyPolicies(t *testing.T) {
 	t.Helper()
-	var later strings.Builder
-	for _, policy := range laterPolicies {
-		if since(policy[0]) {
-			fmt.Fprintf(&later, "- { %s, onStoreFailure: closed }\n", policy[1])
-		}
+	var policies strings.Builder
+	for _, policy := range closedPolicies {
+		fmt.Fprintf(&policies, "- { %s, onStoreFailure: closed }\n", policy)
 	}
-	if since("0.4.0") {
-		later.WriteString("- { id: open, match: { policy: open }, key: [customer], algorithm: quota, limit: 1000, period: lifetime, onStoreFailure: open }\n")
-	}
-	if since("0.8.0") {
-		later.WriteString("- { id: busy, match: { policy: busy }, key: customer, algorithm: quota, limit: 1000000, period: lifetime, enforcement: leased, onStoreFailure: local }\n")
-	}
+	policies.WriteString("- { id: open, match: { policy: open }, key: [customer], algorithm: quota, limit: 1000, period: lifetime, onStoreFailure: open }\n")
+	policies.WriteString("- { id: busy, match: { policy: busy }, key: customer, algorithm: quota, limit: 1000000, period: lifetime, enforcement: leased, onStoreFailure: local }\n")
 
-	commands := []string{"policy apply -f testdata/policies.yaml -m first", "policy apply --delete partner", "policy apply -f " + homePolicies(t)}
-	if later.Len() > 0 {
-		commands = append(commands, "policy apply -f "+policyFile(t, later.String()))
-	}
-	r.do(t, commands...)
-	r.promises.Revision = int64(len(commands))
+	r.revise(t, "policy apply -f testdata/policies.yaml -m first")
+	r.revise(t, "policy apply --delete partner")
+	r.revise(t, "policy apply -f "+homePolicies(t))
+	r.revise(t, "policy apply -f "+policyFile(t, policies.String()))
+}
+
+// revise runs a command that makes a revision of the policies.
+func (r *recorder) revise(t *testing.T, command string) {
+	t.Helper()
+	r.do(t, command)
+	r.promises.Revision++
 }
 
 // nodeFile returns a file of a node, or nothing if it does not exist yet.
@@ -185,11 +176,9 @@ func (r *recorder) restoreDatabase(t *testing.T) {
 	r.do(t, "customer set lost policy=credits", "customer key add lost --api-key lost", "block ip=203.0.113.7")
 	awaitDecisions(t, attributesOf("apiKey=lost"), 1, r.us, r.eu)
 	loseBlock("203.0.113.7")
-	if since("0.5.0") {
-		r.do(t, "block ip=203.0.113.8")
-		r.awaitInFile(t, r.us, ".since-restore", "203.0.113.8")
-		loseBlock("203.0.113.8")
-	}
+	r.do(t, "block ip=203.0.113.8")
+	r.awaitInFile(t, r.us, ".since-restore", "203.0.113.8")
+	loseBlock("203.0.113.8")
 }
 
 func (r *recorder) rateLimits(t *testing.T) {
@@ -233,7 +222,7 @@ func (r *recorder) receipts(t *testing.T) {
 	a := r.open("credits", "payer")
 	a.Used = receiptCost
 	receipt := receiptOf(t, r.us, &weirv1.CheckRequest{Attributes: attributesOf(key), Cost: new(int64(receiptCost))})
-	r.promises.Receipts = append(r.promises.Receipts, keptReceipt{Attributes: key, Receipt: receipt, Account: a.String(), Warns: since("0.9.0")})
+	r.promises.Receipts = append(r.promises.Receipts, keptReceipt{Attributes: key, Receipt: receipt, Account: a.String(), Warns: true})
 	r.do(t, "customer key remove payer --api-key removed")
 }
 
@@ -283,6 +272,7 @@ func (r *recorder) earlierUsage(t *testing.T) {
 	for _, policy := range []string{"credits", "soft"} {
 		a := r.open(policy, "moved-in")
 		a.spend(t, 4, r.us)
+		r.awaitBills(t, r.control, r.accounts)
 		r.do(t, fmt.Sprintf("usage enter %s policy=%[1]s customer=moved-in --used 20 --as-of %s", policy, time.Now().UTC().Format(time.RFC3339)))
 		a.Used += 20
 	}
@@ -304,13 +294,44 @@ func (r *recorder) plannedAmountsAndEndedKeys(t *testing.T) {
 		look{Attributes: "door=members customer=acme apiKey=key-expired-1", Denied: true})
 }
 
+// keptReview has credits that a mistaken cut took, and that an admin chose not to give back.
+func (r *recorder) keptReview(t *testing.T) {
+	const export = "usage export lite --format json"
+	before := r.promises.Revision
+	r.revise(t, "policy apply -f "+policyFile(t, `
+- { id: lite, match: { policy: lite }, key: customer, algorithm: quota, limit: 5, period: lifetime, overflow: extra, onStoreFailure: closed }
+- { id: extra, match: { policy: lite }, key: customer, algorithm: quota, limit: 30, period: lifetime, onStoreFailure: closed }`))
+	awaitRevision(t, r.promises.Revision, r.us, r.eu)
+
+	require.Equal(t, 8, admitted(t, 8, customer("lite", "cut"), r.us))
+	r.open("lite", "cut").Used = 5
+	r.open("extra", "cut").Used = 3
+	r.awaitBills(t, r.control, r.accounts)
+
+	r.revise(t, fmt.Sprint("policy rollback ", before))
+	awaitRevision(t, r.promises.Revision, r.us, r.eu)
+	require.Regexp(t, `"toReview": *true`, r.admin(t, released, r.control, export))
+
+	r.do(t, "usage include lite --customer cut --keep")
+	r.promises.History[export] = `"toReview": *false`
+}
+
+// slotsByAddress fills the slots of the stage address, which leaves those of the stage plan.
+func (r *recorder) slotsByAddress(t *testing.T) {
+	const visitor = "route=/visits ip=192.0.2.9 weir.stage="
+	for range 3 {
+		require.True(t, takeSlot(t, visitor+"address", r.us))
+	}
+
+	r.promises.FullSlots = append(r.promises.FullSlots, visitor+"address")
+	r.spend(t, 0, visitor+"plan", 6)
+}
+
 // history waits for the nodes' reports, which follow each full minute.
 func (r *recorder) history(t *testing.T) {
 	require.Equal(t, 10, admitted(t, 11, attributesOf("policy=network ip=198.18.0.1"), r.us))
-	r.promises.History = map[string]string{"denials ip=198.18.0.99 --by subject": `198\.18\.0\.0/24`}
-	if since("0.10.0") {
-		r.promises.History["traffic --policy slots --region us --since 150m -o json"] = `"admitted": *"?1\b`
-	}
+	r.promises.History["denials ip=198.18.0.99 --by subject"] = `198\.18\.0\.0/24`
+	r.promises.History["traffic --policy slots --region us --since 150m -o json"] = `"admitted": *"?1\b`
 
 	for command, pattern := range r.promises.History {
 		require.EventuallyWithT(t, func(collect *assert.CollectT) {
@@ -351,23 +372,19 @@ func (r *recorder) journals(t *testing.T) {
 }
 
 func (r *recorder) listings(t *testing.T) {
-	if since("0.2.0") {
-		r.awaitBills(t, r.control, r.accounts)
-	}
+	r.awaitBills(t, r.control, r.accounts)
 
-	for _, call := range [][3]string{
-		{"0.1.0", "PolicyService/Get", `{}`},
-		{"0.1.0", "PolicyService/History", `{}`},
-		{"0.1.0", "PolicyService/ListOverrides", `{}`},
-		{"0.1.0", "TokenService/ListTokens", `{}`},
-		{"0.2.0", "UsageService/ListUsage", `{"period": "lifetime"}`},
-		{"0.3.0", "AuditService/ListAuditEntries", `{"kinds": ["grant", "block"]}`},
-		{"0.3.0", "BlockService/ListBlocks", `{}`},
-		{"0.3.0", "CustomerService/ListCustomers", `{}`},
+	for _, call := range [][2]string{
+		{"PolicyService/Get", `{}`},
+		{"PolicyService/History", `{}`},
+		{"PolicyService/ListOverrides", `{}`},
+		{"TokenService/ListTokens", `{}`},
+		{"UsageService/ListUsage", `{"period": "lifetime"}`},
+		{"AuditService/ListAuditEntries", `{"kinds": ["grant", "block"]}`},
+		{"BlockService/ListBlocks", `{}`},
+		{"CustomerService/ListCustomers", `{}`},
 	} {
-		if since(call[0]) {
-			r.files[listingsFile] += fmt.Sprintf("%s\t%s\t%s\n", call[1], call[2], r.list(t, r.control, call[1], call[2]))
-		}
+		r.files[listingsFile] += fmt.Sprintf("%s\t%s\t%s\n", call[0], call[1], r.list(t, r.control, call[0], call[1]))
 	}
 }
 
@@ -422,18 +439,14 @@ func (r *recorder) crash(*testing.T) { r.us.Kill() }
 func (r *recorder) usageOfAStoppedNode(t *testing.T) {
 	r.eu = r.node(t, released, "eu-1", r.control)
 	awaitRevision(t, r.promises.Revision, r.eu)
-	if since("0.7.0") {
-		r.redis["eu"].Kill()
-		(&account{policy: "credits", name: "used"}).refund(t, 3, r.eu)
-		r.promises.Unreported["credits/used"] = -3
-	}
+	r.redis["eu"].Kill()
+	(&account{policy: "credits", name: "used"}).refund(t, 3, r.eu)
+	r.promises.Unreported["credits/used"] = -3
 	r.hold(t, r.eu, "at-a-stop")
 	r.eu.Stop()
 
 	r.awaitInFile(t, r.eu, ".usage", "at-a-stop")
-	if since("0.7.0") {
-		r.awaitInFile(t, r.eu, ".corrections", "used")
-	}
+	r.awaitInFile(t, r.eu, ".corrections", "used")
 }
 
 func (r *recorder) secret(t *testing.T) {

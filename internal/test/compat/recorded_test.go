@@ -1,8 +1,9 @@
-//go:build compat && quotas && customers && homes && leases && inclusions
+//go:build compat
 
 package compat
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -24,7 +25,7 @@ import (
 // The current version continues from the data of each release, without that release's binary.
 func TestRecordedDataOpens(t *testing.T) {
 	t.Parallel()
-	require.NotEmpty(t, recordings(t))
+	require.DirExists(t, filepath.Join(recordingsDir, version), "run scripts/compat.sh record")
 	for _, dir := range recordings(t) {
 		for from, resume := range map[string]func(*replay, *testing.T){"PostgreSQL": (*replay).fromPostgres, "Redis and files": (*replay).fromRedisAndFiles} {
 			t.Run(filepath.Base(dir)+"/"+from, func(t *testing.T) {
@@ -127,6 +128,10 @@ func (r *replay) fromRedisAndFiles(t *testing.T) {
 		requireBalance(t, limit.Left-inEU, attributesOf(limit.Attributes), nodes...)
 	}
 
+	for _, attributes := range r.promises.FullSlots {
+		assert.False(t, takeSlot(t, attributes, nodes[0]), attributes)
+	}
+
 	for name, units := range r.promises.Unreported {
 		r.account(name).Used += units
 	}
@@ -164,6 +169,13 @@ func (r *replay) startNodes(t *testing.T, control *server) (nodes []*server) {
 	awaitRegions(t, len(nodes), nodes...)
 	awaitRevision(t, r.promises.Revision, nodes...)
 	return nodes
+}
+
+func takeSlot(t *testing.T, attributes string, node *server) bool {
+	t.Helper()
+	res, err := node.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributesOf(attributes), Holder: rand.Text()})
+	require.NoError(t, err)
+	return res.GetAllowed()
 }
 
 // settle adds a unit. The check's API key was removed, so only the receipt leads to the quota.

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && leases && inclusions
+//go:build compat
 
 package compat
 
@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,8 +20,8 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
-// A recording is a folder in recordingsDir, named after a release. It has these files and
-// surfaceFile, the keys of each region in REGION.redis, and the files of the nodes.
+// A recording is a folder in recordingsDir, named after a release. It has these files,
+// the keys of each region in REGION.redis, and the files of the nodes.
 const (
 	recordingsDir = "testdata/releases"
 
@@ -43,6 +42,8 @@ type promises struct {
 
 	Limits []limitLeft
 	Looks  []look
+	// FullSlots has the attributes of checks that find no free slot, if they name a holder.
+	FullSlots []string `json:",omitempty"`
 	// Bills has the usage in the database, by METER/CUSTOMER.
 	Bills map[string]bill
 	// Unreported has the changes of usage that only Redis or a node's file knows.
@@ -50,7 +51,7 @@ type promises struct {
 	Receipts   []keptReceipt  `json:",omitempty"`
 	// Lost has the blocked addresses that a restore took from the database.
 	Lost []string `json:",omitempty"`
-	// History has the commands that list denials and traffic, with a pattern for their output.
+	// History has the commands that list denials, traffic and reviews, with a pattern for their output.
 	History map[string]string `json:",omitempty"`
 }
 
@@ -93,16 +94,6 @@ func recordings(t *testing.T) []string {
 	dirs, err := filepath.Glob(recordingsDir + "/*")
 	require.NoError(t, err)
 	return dirs
-}
-
-// since reports whether the release that is being recorded is this one or a later one.
-func since(release string) bool {
-	numbers := func(version string) []int {
-		n := make([]int, 3)
-		_, _ = fmt.Sscanf(version, "%d.%d.%d", &n[0], &n[1], &n[2])
-		return n
-	}
-	return slices.Compare(numbers(version), numbers(release)) >= 0
 }
 
 // Only large files get a journal. A recording abbreviates the runs of x that make them large.

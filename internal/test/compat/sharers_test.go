@@ -1,4 +1,4 @@
-//go:build compat && lockouts
+//go:build compat
 
 package compat
 

@@ -1,4 +1,4 @@
-//go:build compat && leases
+//go:build compat
 
 package compat
 

@@ -1,4 +1,4 @@
-//go:build compat && quotas && customers && homes && leases && inclusions
+//go:build compat
 
 package compat
 
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -19,60 +18,23 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// surfaceFile lists a release's Go API, commands, flags, routes and metrics, a line for each.
-// It leaves out the lines that an earlier release has.
-const surfaceFile = "surface.txt"
-
-func TestRecordedSurfacesRemain(t *testing.T) {
+func TestCommandsFlagsRoutesAndMetricsRemain(t *testing.T) {
 	t.Parallel()
-	has := map[string]bool{}
-	for _, line := range surface(t, current, "../../..") {
-		has[line] = true
-		if strings.HasPrefix(line, "flag ") {
-			has[widerFlags.Replace(line)] = true
-		}
-	}
+	has := surface(t, current)
 
-	for _, dir := range recordings(t) {
-		lost := slices.DeleteFunc(readLines(t, dir, surfaceFile), func(line string) bool { return has[line] })
-		if len(lost) > 0 {
-			t.Errorf("Release %s has these lines. Restore what they name:\n%s", filepath.Base(dir), strings.Join(lost, "\n"))
-		}
-	}
+	lost := slices.DeleteFunc(surface(t, released), func(line string) bool { return slices.Contains(has, line) })
+	assert.Empty(t, lost, "Release %s has these lines. Restore what they name.", version)
 }
 
-// widerFlags turns a flag's line into an earlier one that it also satisfies.
-var widerFlags = strings.NewReplacer(
-	" <stringArray>", " <string>", // these two accept every string
-	" <path>", " <string>",
-	"--store-deadline <duration> 50ms", "--store-deadline <duration> 5ms", // see docs/upgrades.md
-)
-
-func recordSurface(t *testing.T) string {
-	known := map[string]bool{}
-	for _, dir := range recordings(t) {
-		if other := filepath.Base(dir); other != version && since(other) {
-			for _, line := range readLines(t, dir, surfaceFile) {
-				known[line] = true
-			}
-		}
-	}
-
-	lines := slices.DeleteFunc(surface(t, released, source), func(line string) bool { return known[line] })
-	return strings.Join(lines, "\n") + "\n"
-}
-
-// surface returns the sorted lines of a binary and of the module that it was built from.
-func surface(t *testing.T, binary, moduleDir string) []string {
+// surface returns a line for each command, flag, route and metric of a binary.
+func surface(t *testing.T, binary string) []string {
 	t.Helper()
-	lines := slices.Concat(goAPI(t, moduleDir), commands(t, binary), routesAndMetrics(t, binary))
-	slices.Sort(lines)
-	return slices.Compact(lines)
+	return slices.Concat(commands(t, binary), routesAndMetrics(t, binary))
 }
 
 var (
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) +[A-Z]`)
-	flagLine    = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([\w-]+)(?: (\S+))?  .*?(?:\(default (".*"|\S+)\))?$`)
+	flagLine    = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([\w-]+)(?:\[=true\|false\])?(?: (\S+))?  .*?(?:\(default (".*"|\S+)\))?$`)
 	metricLine  = regexp.MustCompile(`(?m)^# TYPE (weir_.*)`)
 )
 

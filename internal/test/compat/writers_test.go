@@ -1,4 +1,4 @@
-//go:build compat && homes
+//go:build compat
 
 package compat
 

@@ -69,7 +69,7 @@ func TestOneScriptSetsTheVersion(t *testing.T) {
 		return harness.Output(cmd)
 	}
 
-	args := []string{source, "Makefile", "scripts/version.sh"}
+	args := []string{source, "scripts/version.sh"}
 	for file := range versionLines {
 		args = append(args, file)
 	}
@@ -90,10 +90,9 @@ func TestOneScriptSetsTheVersion(t *testing.T) {
 
 	changes, err := shell("scripts/version.sh 90.10.0 HEAD; git diff --shortstat")
 	require.NoError(t, err)
-	assert.Equal(t, "8 files changed, 10 insertions(+), 8 deletions(-)", changes, "dependencies keep their versions")
+	assert.Equal(t, "7 files changed, 9 insertions(+), 7 deletions(-)", changes, "dependencies keep their versions")
 	assert.Len(t, filesByVersion(t, dir)["90.11.0-dev"], 6)
 	assert.Contains(t, guide.Read(t, dir+"/CHANGELOG.md"), "## Unreleased\n\n## 90.10.0 (commit "+commit[:7]+")\n\n- News")
-	assert.Regexp(t, `\nRELEASED := .* `+commit+`\n`, guide.Read(t, dir+"/Makefile"))
 
 	_, err = shell("scripts/version.sh 90.10.0 HEAD")
 	require.ErrorContains(t, err, "already released")
