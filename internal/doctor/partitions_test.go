@@ -76,7 +76,7 @@ func (p partition) play(t *testing.T) (found []doctor.Findings) {
 }
 
 func TestRegionsThatKeepFailingAreAFindingWithinThreeMinutes(t *testing.T) {
-	proxied := &credentials.ProxyError{Proxy: "proxy:3128", Variable: "HTTP_PROXY", Host: "n1.eu", Err: errRefused}
+	proxied := &credentials.ProxyError{Proxy: "proxy:3128", Variable: "HTTP_PROXY", Exceptions: "NO_PROXY", Host: "n1.eu", Err: errRefused}
 	for name, c := range map[string]struct {
 		partition
 		cause, remedy string
