@@ -35,8 +35,32 @@ local function lines(received, name)
   return header and table.move(header, 0, #header, 1, {})
 end
 
+local function hyphenated(name)
+  return (name:gsub("%W", "-"))
+end
+
+-- close_detours removes the headers with which a client could reach the app uncounted.
+local function close_detours(txn, received, counted)
+  -- After an upgrade to HTTP/2, further requests would pass through the tunnel.
+  if table.concat(lines(received, "upgrade") or {}, ","):lower():find("h2c") then
+    txn.http:req_del_header("upgrade")
+  end
+
+  -- PHP and others read X_Api_Key and X.Api.Key as X-Api-Key.
+  local spelling = { ["x-forwarded-for"] = "x-forwarded-for" }
+  for _, name in ipairs(counted) do
+    spelling[hyphenated(name)] = name
+  end
+  for name in pairs(received) do
+    if (spelling[hyphenated(name)] or name) ~= name or name:find("^weir[^%w-]") then
+      txn.http:req_del_header(name)
+    end
+  end
+end
+
 local function describe(txn, url)
   local received = txn.http:req_get_headers()
+  close_detours(txn, received, named_headers(url))
   local forwarded = lines(received, "x-forwarded-for") or {}
   table.insert(forwarded, txn.f:src())
   local headers = {

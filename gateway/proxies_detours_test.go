@@ -1,0 +1,74 @@
+package gateway_test
+
+import (
+	"bufio"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const generous = `policies: [{ id: all, limit: 1000/day, onStoreFailure: local }]`
+
+func TestAProxyLeavesNoDetourToTheApp(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
+		s.enforce(t, generous)
+		t.Run("upgrades", s.offersNoTunnelForRequests)
+		t.Run("spellings", s.passesOneSpelling)
+
+		s.weir.Close()
+		t.Run("upgrades while Weir is down", s.offersNoTunnelForRequests)
+		t.Run("spellings while Weir is down", s.passesOneSpelling)
+	})
+}
+
+// appGets returns the headers with which a request reaches the app.
+func (s *site) appGets(t *testing.T, lines ...string) http.Header {
+	t.Helper()
+	c := s.dial(t)
+	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: example\r\n"+strings.Join(lines, "\r\n")+"\r\n\r\n")
+	require.Equal(t, http.StatusOK, readReply(bufio.NewReader(c)).status, lines)
+	return s.app.last.Load().Header
+}
+
+// An app that accepts h2c serves all later requests of the connection, and the proxy sees none of them.
+func (s *site) offersNoTunnelForRequests(t *testing.T) {
+	for _, offer := range []string{"h2c", "H2C", "other, h2c", "other\r\nUpgrade: h2c"} {
+		got := s.appGets(t, "Connection: Upgrade, HTTP2-Settings", "Upgrade: "+offer, "HTTP2-Settings: AAMAAABkAAQCAAAAAAIAAAAA")
+		assert.NotContains(t, strings.ToLower(strings.Join(got["Upgrade"], ",")), "h2c", offer)
+	}
+
+	assert.Equal(t, "tcp", s.appGets(t, "Connection: Upgrade", "Upgrade: tcp").Get("Upgrade"))
+	c, in := s.openWebSocket(t)
+	expectEcho(t, c, in)
+}
+
+// PHP reads each of these names as the one with hyphens.
+func (s *site) passesOneSpelling(t *testing.T) {
+	lines := []string{"X-Api-Key: counted", "Weir_Plan: forged", "Weir.User: forged", "x_api_key: forged"}
+	for _, name := range []string{"X1Api2Key", "X1Forwarded2For"} {
+		for _, marks := range []string{"-_", "-.", "_-", "__", "_.", ".-", "._", ".."} {
+			lines = append(lines, strings.NewReplacer("1", marks[:1], "2", marks[1:]).Replace(name)+": forged")
+		}
+	}
+
+	got := s.appGets(t, lines...)
+	assert.Equal(t, []string{"counted"}, got["X-Api-Key"])
+	for name, values := range got {
+		assert.NotContains(t, values, "forged", name)
+	}
+}
+
+func TestOtherHeadersKeepTheirUnderscores(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		config := strings.Replace(shipped(t, file), "http {\n  ", "http {\n  underscores_in_headers on;\n  ", 1)
+		got := newSite(t, starter(file), patient.Replace(config)).appGets(t, "X_Api_Version: 2", "Weird_Name: 3")
+
+		assert.Equal(t, "2", got.Get("X_Api_Version"))
+		assert.Equal(t, "3", got.Get("Weird_Name"))
+	})
+}
