@@ -48,6 +48,8 @@ func (g envoyGuide) istio(t *testing.T) {
 	expectGRPCDenial(t, p, "/paid/items", "secret")
 	expectOwnDenial(t, p, 402)
 	p.expectPageLimit(t)
+	assert.Equal(t, 200, p.post(t, "/other", "X_Api_Key: secret").status)
+	assert.Empty(t, g.app.last.Load().Header.Get("X_Api_Key"))
 }
 
 func (g envoyGuide) envoyGateway(t *testing.T) {
@@ -72,39 +74,63 @@ func (g envoyGuide) envoyGateway(t *testing.T) {
 	expectGRPCDenial(t, p, "/paid/items", "secret")
 	expectOwnDenial(t, p, 402)
 	p.expectPageLimit(t)
+	assert.Equal(t, 200, p.post(t, "/other", "X_Api_Key: secret").status)
+	assert.Empty(t, g.app.last.Load().Header.Get("X_Api_Key"))
 }
 
-func (g envoyGuide) kgateway(t *testing.T) {
-	var policy struct {
-		Spec struct {
-			RateLimit struct {
-				Global struct {
-					Descriptors [1]struct {
-						Entries []struct{ Type, Header string }
-					}
+// trafficPolicy is what kgateway.yaml uses of that resource.
+type trafficPolicy struct {
+	Spec struct {
+		RateLimit struct {
+			Global struct {
+				Descriptors [1]struct {
+					Entries []struct{ Type, Header string }
 				}
 			}
 		}
+		HeaderModifiers struct {
+			Request struct{ Remove []string }
+		}
 	}
-	var values struct{ Node struct{ ExtraArgs []string } }
-	decodeYAML(t, shipped(t, "kgateway.yaml"), &policy)
-	decodeYAML(t, shipped(t, "../helm/weir/examples/kgateway.yaml"), &values)
+}
+
+// route returns the Envoy route of an HTTPRoute that has the policy.
+func (p trafficPolicy) route(match string) string {
 	var actions []string
-	for _, e := range policy.Spec.RateLimit.Global.Descriptors[0].Entries {
+	for _, e := range p.Spec.RateLimit.Global.Descriptors[0].Entries {
 		actions = append(actions, map[string]string{
 			"RemoteAddress": `{ remote_address: {} }`,
 			"Path":          `{ request_headers: { header_name: ":path", descriptor_key: path } }`,
 			"Header":        fmt.Sprintf(`{ request_headers: { header_name: %q, descriptor_key: %[1]q } }`, e.Header),
 		}[e.Type])
 	}
+	return fmt.Sprintf("{ match: %s, route: { cluster: app }, request_headers_to_remove: [%s], %s }",
+		match, strings.Join(p.Spec.HeaderModifiers.Request.Remove, ","), perRoute("{ actions: ["+strings.Join(actions, ",")+"] }"))
+}
+
+func (g envoyGuide) kgateway(t *testing.T) {
+	var keyed, keyless trafficPolicy
+	var values struct{ Node struct{ ExtraArgs []string } }
+	decodeYAML(t, shipped(t, "kgateway.yaml"), &keyed, &keyless)
+	decodeYAML(t, shipped(t, "../helm/weir/examples/kgateway.yaml"), &values)
+
 	ca, flags := secured(t)
 	node := g.node(t, append(append(flags, "--tls-ca", ca.File, "--tls-client-auth", "optional"), values.Node.ExtraArgs...)...)
 	cert, key := ca.Issue(t, time.Now().Add(time.Hour))
 	tls := upstreamTLS(ca.File, "weir.internal", fmt.Sprintf("{ certificate_chain: { filename: %q }, private_key: { filename: %q } }", cert, key))
-	p := startEnvoy(t, bareEnvoy(t, rateLimitFilter, perRoute("{ actions: ["+strings.Join(actions, ",")+"] }"), grpcCluster("weir", tls)), node.GRPC, g.app)
+
+	// Of two matches with the same path, the one with a header comes first.
+	const withKey = `{ prefix: /, headers: [{ name: x-api-key, string_match: { safe_regex: { regex: .+ } } }] }`
+	routes := keyed.route(withKey) + "," + keyless.route("{ prefix: / }")
+	config := strings.Replace(bareEnvoy(t, rateLimitFilter, "", grpcCluster("weir", tls)), "{ match: { prefix: / }, route: { cluster: app } }", routes, 1)
+	p := startEnvoy(t, config, node.GRPC, g.app)
+
 	expectLimits(t, p, "X-Api-Key: secret")
 	expectOwnDenial(t, p, 429)
-	assert.NotContains(t, p.post(t, "/v1/items").header, "Ratelimit", "the guide warns that a request without a key is not checked")
+	for _, line := range []string{"Accept: */*", "X-Api-Key:", "X_Api_Key: secret"} {
+		assert.Regexp(t, `^"address";`, p.post(t, "/v1/items", line).header.Get("RateLimit"), "without a key, with %s", line)
+	}
+	assert.Empty(t, g.app.last.Load().Header.Get("X_Api_Key"))
 }
 
 // decodeYAML reads the first documents of a text by the rules of encoding/json.

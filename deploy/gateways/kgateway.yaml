@@ -1,4 +1,4 @@
-# kgateway checks the requests of the route "app" with Weir. See docs/guides/deploy-on-kubernetes.md.
+# kgateway checks the requests of the routes "app" and "app-keyless" with Weir. See docs/guides/deploy-on-kubernetes.md.
 # It expects the chart's release "weir" in the namespace "weir", with the values in examples/kgateway.yaml.
 # It denies with 429, whatever status a policy's denial has.
 apiVersion: gateway.kgateway.dev/v1alpha1
@@ -14,8 +14,32 @@ spec:
         - { type: RemoteAddress }
         - { type: Header, header: ":method" }
         - { type: Path }
-        # A request without this header is not checked at all.
+        # A request without this header is not checked at all, so send those to the route "app-keyless".
         - { type: Header, header: x-api-key }
+  # PHP and others read these as x-api-key and x-forwarded-for.
+  headerModifiers:
+    request:
+      remove: [x-api_key, x-api.key, x_api-key, x_api_key, x_api.key, x.api-key, x.api_key, x.api.key,
+        x-forwarded_for, x-forwarded.for, x_forwarded-for, x_forwarded_for, x_forwarded.for, x.forwarded-for, x.forwarded_for, x.forwarded.for]
+---
+apiVersion: gateway.kgateway.dev/v1alpha1
+kind: TrafficPolicy
+metadata: { name: weir-keyless, namespace: default }
+spec:
+  targetRefs: [{ group: gateway.networking.k8s.io, kind: HTTPRoute, name: app-keyless }]
+  rateLimit:
+    global:
+      extensionRef: { name: weir }
+      descriptors:
+      - entries:
+        - { type: RemoteAddress }
+        - { type: Header, header: ":method" }
+        - { type: Path }
+  # PHP and others read these as x-api-key and x-forwarded-for.
+  headerModifiers:
+    request:
+      remove: [x-api_key, x-api.key, x_api-key, x_api_key, x_api.key, x.api-key, x.api_key, x.api.key,
+        x-forwarded_for, x-forwarded.for, x_forwarded-for, x_forwarded_for, x_forwarded.for, x.forwarded-for, x.forwarded_for, x.forwarded.for]
 ---
 apiVersion: gateway.kgateway.dev/v1alpha1
 kind: GatewayExtension
