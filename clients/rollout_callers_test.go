@@ -163,7 +163,8 @@ func patientGateway(t *testing.T, file string) guide.Page {
 
 func startEnvoy(t *testing.T, nodes []*harness.Server, app string) (address string) {
 	t.Helper()
-	config := guide.WithRecipes(t, "../deploy/gateways/envoy.yaml", string(patientGateway(t, "envoy.yaml")), "several-nodes")
+	config, err := harness.EditYAMLGateway("envoy.yaml", string(patientGateway(t, "envoy.yaml")), "several-nodes")
+	require.NoError(t, err)
 	envoy, err := testenv.Group(t).Envoy(t.Context(), "envoy", config, map[string]string{"weir:9081": nodes[0].GRPC, "weir-2:9081": nodes[1].GRPC, "app:3000": app})
 	require.NoError(t, err)
 	return envoy.Addr

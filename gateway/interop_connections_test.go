@@ -25,7 +25,7 @@ func TestInteropALimitHoldsWhenTheGatewayRunsOutOfConnections(t *testing.T) {
 	for _, file := range envoyFiles {
 		t.Run(file, func(t *testing.T) {
 			s, ca := newSecuredBackends(t, envoyProtocol)
-			config := patient.Replace(withTLS(t, file, withCappedConnections(t, file), ca))
+			config := patient.Replace(withTLS(t, file, yamlGateway(t, file, "cap-connections"), ca))
 			group := testenv.Group(t)
 			group.OpenFiles = openFiles / 2 // its checks share a connection
 			upstreams := map[string]string{"weir:9081": s.weir.Listener.Addr().String(), "app:3000": s.app.address}

@@ -59,7 +59,7 @@ func TestInteropEnvoyFiles(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			config := patient.Replace(shipped(t, file))
-			t.Run("browsers", envoySite(t, withRecipes(t, file, "browsers")).servesPages)
+			t.Run("browsers", envoySite(t, patient.Replace(yamlGateway(t, file, "browsers"))).servesPages)
 			s := envoySite(t, config)
 			long := s.dial(t)
 			fmt.Fprint(long, "GET /events?pause=16s HTTP/1.1\r\nHost: example\r\n\r\n")
@@ -118,7 +118,7 @@ func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
 	for _, file := range envoyFiles {
 		t.Run(file, func(t *testing.T) {
 			s, ca := newSecuredBackends(t, envoyProtocol) // the second filter needs the token too
-			config := withTLS(t, file, withRecipes(t, file, "fail-closed-login"), ca)
+			config := withTLS(t, file, patient.Replace(withClosedLogins(t, shipped(t, file))), ca)
 			s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
 
 			assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/items", "X-Api-Key: k"), "other routes are charged once")
@@ -132,7 +132,7 @@ func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
 func TestInteropEnvoyCountsByHost(t *testing.T) {
 	t.Parallel()
 	for _, file := range envoyFiles {
-		t.Run(file, envoySite(t, withRecipes(t, file, "count-by-host")).countsByHost)
+		t.Run(file, envoySite(t, patient.Replace(yamlGateway(t, file, "count-by-host"))).countsByHost)
 	}
 }
 
@@ -233,7 +233,7 @@ func (g envoyGuide) tlsAndTokens(t *testing.T) {
 func (g envoyGuide) outage(t *testing.T) {
 	node, config := guide.StartNode(t, g.bin, `policies: [{ id: blocked, capacity: 0, onStoreFailure: local }]`), shipped(t, "envoy.yaml")
 	open := startEnvoy(t, config, node.GRPC, g.app)
-	closed := startEnvoy(t, guide.WithRecipes(t, snippets+"envoy.yaml", config, "fail-closed"), node.GRPC, g.app)
+	closed := startEnvoy(t, yamlGateway(t, "envoy.yaml", "fail-closed"), node.GRPC, g.app)
 	for _, fail := range []func(){node.Pause, node.Kill} {
 		fail()
 		// The signal takes effect a moment later.

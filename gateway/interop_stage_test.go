@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/test/harness"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 func TestInteropAGatewayLeavesThePlanToTheApp(t *testing.T) {
@@ -18,20 +17,20 @@ func TestInteropAGatewayLeavesThePlanToTheApp(t *testing.T) {
 	eachProxy(t, leavesThePlanToTheApp)
 
 	t.Run("traefik.yaml", func(t *testing.T) {
-		s := stagedSite(t, "traefik.yaml", shipped(t, "traefik.yaml")+harness.TraefikRoutes)
+		config := strings.Replace(yamlGateway(t, "traefik.yaml", "plan-in-app"), "trust=listed", "trust=listed&user=ann", 1)
+		s := newBackends(t, gateway.PrivateForwardAuth)
+		s.checkPlansInApp(t)
+		s.connect(t, starter("traefik.yaml"), config+harness.TraefikRoutes)
 
 		assert.Equal(t, `"plan";r=1`, withoutParameters("t", s.post(t, "/", "X-User: ann").header["Ratelimit"]...))
 		assert.Equal(t, []int{200, 200, 200, 429}, s.statuses(t, 4, "/"))
 	})
 
 	t.Run("envoy.yaml", func(t *testing.T) {
-		const action = "\n                    - "
-		config := strings.Replace(shipped(t, "envoy.yaml"), "- actions:", "- actions:"+
-			action+"generic_key: { descriptor_key: weir.stage, descriptor_value: address }"+
-			action+"generic_key: { descriptor_key: user, descriptor_value: ann }", 1)
+		config := withClosedLogins(t, yamlGateway(t, "envoy.yaml", "plan-in-app"))
+		config = insertAbove(t, config, "- remote_address:", "- generic_key: { descriptor_key: user, descriptor_value: ann }\n")
 		s := newBackends(t, envoyProtocol)
 		s.checkPlansInApp(t)
-		config = guide.WithRecipes(t, snippets+"envoy.yaml", config, "fail-closed-login")
 		s.proxy = startEnvoy(t, patient.Replace(config), s.weir.Listener.Addr().String(), s.app)
 
 		lines := s.post(t, "/", "X-User: ann").header["Ratelimit"]
@@ -46,13 +45,12 @@ func TestInteropAGatewaysAddressCheckLeavesSlotsToTheApp(t *testing.T) {
 	t.Run("traefik.yaml", func(t *testing.T) {
 		s := newBackends(t, gateway.PrivateForwardAuth)
 		s.holdSlotsInApp(t)
-		s.connect(t, starter("traefik.yaml"), withRecipes(t, "traefik.yaml", "plan-in-app")+harness.TraefikRoutes)
+		s.connect(t, starter("traefik.yaml"), yamlGateway(t, "traefik.yaml", "plan-in-app")+harness.TraefikRoutes)
 		s.limitsOnlyOverlappingRequests(t)
 	})
 
 	t.Run("envoy.yaml", func(t *testing.T) {
-		config := strings.Replace(shipped(t, "envoy.yaml"), "- actions:",
-			"- actions:\n                    - generic_key: { descriptor_key: weir.stage, descriptor_value: address }", 1)
+		config := yamlGateway(t, "envoy.yaml", "plan-in-app")
 		s := newBackends(t, envoyProtocol)
 		s.holdSlotsInApp(t)
 		s.proxy = startEnvoy(t, patient.Replace(config), s.weir.Listener.Addr().String(), s.app)

@@ -13,7 +13,8 @@ func TestInteropATraceLeadsFromTraefikToRedis(t *testing.T) {
 	t.Parallel()
 	const file = "traefik.yaml"
 	node := startTracedNode(t)
-	config := strings.NewReplacer("weir:8081", node.Addr, "app:3000", newEchoApp(t).address).Replace(shipped(t, file) + harness.TraefikRoutes)
+	addresses := strings.NewReplacer("weir:8081", node.Addr, "app:3000", newEchoApp(t).address)
+	config := addresses.Replace(yamlGateway(t, file, "traces") + harness.TraefikRoutes)
 	expectTraces(t, startProxy(t, file, config), node)
 }
 

@@ -40,10 +40,9 @@ func TestInteropTraefik(t *testing.T) {
 		assert.Equal(t, 500, s.post(t, "/").status, "Traefik cannot fail open")
 	})
 	require.Contains(t, config, "such as X-Total.\n        accessControlExposeHeaders: [")
-	exposing := strings.Replace(config, "ExposeHeaders: [", "ExposeHeaders: [X-Total, ", 1)
-	t.Run("browsers", newSite(t, startTraefik, withOrigin(t, file, exposing)).servesPages)
-	balanced := guide.WithRecipes(t, snippets+file, config, "load-balancer")
-	newSite(t, startTraefik, balanced).runForwardAuthSuite(t)
+	exposing := strings.Replace(yamlGateway(t, file, "browsers"), "ExposeHeaders: [", "ExposeHeaders: [X-Total, ", 1)
+	t.Run("browsers", newSite(t, startTraefik, exposing+harness.TraefikRoutes).servesPages)
+	newSite(t, startTraefik, yamlGateway(t, file, "load-balancer")+harness.TraefikRoutes).runForwardAuthSuite(t)
 	newSecuredSite(t, startTraefik, file, config).runFloodSuite(t)
 	runCommonSections(t, guide.Build(t, "cmd/weir"), file, config, startTraefik)
 }
@@ -51,8 +50,8 @@ func TestInteropTraefik(t *testing.T) {
 func TestInteropTraefikCountsByHost(t *testing.T) {
 	t.Parallel()
 	const file = "traefik.yaml"
-	recipe := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Users, tenants and costs").Blocks(t, "yaml")[1]
-	middleware, router, _ := strings.Cut(strings.TrimPrefix(recipe, "http:\n  middlewares:\n"), "  routers:\n")
+	const middleware = "    shop: { headers: { customRequestHeaders: { Weir-Tenant: shop.example } } }\n"
+	const router = `    shop: { rule: 'Host("shop.example")', middlewares: [weir-headers, shop, weir-check, weir-cleanup], service: app }` + "\n"
 	forBoth := func(text string) string { return text + strings.ReplaceAll(text, "shop", "blog") }
 	routes := strings.Replace(harness.TraefikRoutes, "routers:\n", "routers:\n"+forBoth(router), 1)
 	newSite(t, starter(file), shipped(t, file)+forBoth(middleware)+routes).countsByHost(t)

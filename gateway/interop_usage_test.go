@@ -82,21 +82,16 @@ func TestInteropEnvoyChargesStreamsAndHangUps(t *testing.T) {
 
 func TestInteropEnvoyChargesUsageOnPathsThatFailClosed(t *testing.T) {
 	t.Parallel()
-	for _, installedAs := range envoyFiles {
-		t.Run(installedAs, func(t *testing.T) {
-			config := guide.WithRecipes(t, snippets+installedAs, shipped(t, "envoy-usage.yaml"), "fail-closed-login")
-			s := envoySite(t, patient.Replace(config))
-			node := limiter(t, `[{ id: tokens, unit: tokens, capacity: 1000, refillPerDay: 1, onStoreFailure: local }]`)
-			s.answer(s.protocol(node))
+	s := envoySite(t, patient.Replace(withClosedLogins(t, shipped(t, "envoy-usage.yaml"))))
+	node := limiter(t, `[{ id: tokens, unit: tokens, capacity: 1000, refillPerDay: 1, onStoreFailure: local }]`)
+	s.answer(s.protocol(node))
 
-			require.Equal(t, 200, s.post(t, "/bots/login-help/chat?tokens=300").status)
-			require.Equal(t, 200, s.post(t, "/bots/sales/chat?tokens=40").status)
+	require.Equal(t, 200, s.post(t, "/bots/login-help/chat?tokens=300").status)
+	require.Equal(t, 200, s.post(t, "/bots/sales/chat?tokens=40").status)
 
-			require.EventuallyWithT(t, func(c *assert.CollectT) {
-				res, err := node.Check(t.Context(), &weirv1.CheckRequest{Look: true})
-				require.NoError(c, err)
-				assert.EqualValues(c, 1000-300-40, res.GetDecisions()[0].GetRemaining())
-			}, time.Minute, 20*time.Millisecond)
-		})
-	}
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		res, err := node.Check(t.Context(), &weirv1.CheckRequest{Look: true})
+		require.NoError(c, err)
+		assert.EqualValues(c, 1000-300-40, res.GetDecisions()[0].GetRemaining())
+	}, time.Minute, 20*time.Millisecond)
 }

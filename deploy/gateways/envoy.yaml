@@ -1,5 +1,14 @@
 # Envoy checks every request with Weir's rate limit service. See docs/guides/envoy-and-istio.md.
 # Policies get the attributes route, ip, apiKey, plan, tenant and user, as behind other gateways.
+
+# To keep file descriptors free for checks, cap the connections at less than half of "ulimit -n":
+# overload_manager:
+#   resource_monitors:
+#   - name: envoy.resource_monitors.global_downstream_max_connections
+#     typed_config:
+#       "@type": type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig
+#       max_active_downstream_connections: 900
+
 static_resources:
   listeners:
   - address: { socket_address: { address: 0.0.0.0, port_value: 80 } }
@@ -9,6 +18,7 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: web
+          # Without this, a client chooses its address with X-Forwarded-For.
           use_remote_address: true
           # The number of load balancers in front of Envoy.
           xff_num_trusted_hops: 0
@@ -18,7 +28,7 @@ static_resources:
           - name: envoy.filters.http.cors
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
-          - name: envoy.filters.http.header_mutation
+          - name: weir.headers
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
               mutations:
@@ -34,14 +44,34 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
               default_source_code:
                 inline_string: |
-                  -- Envoy reports only a header's first line, so keep one: the first that has a key.
+                  local key_header = ("x-api-key"):lower()
+                  local trusted = { [key_header:gsub("%W", "-")] = key_header, ["x-forwarded-for"] = "x-forwarded-for" }
+
+                  -- PHP and others read x_api_key as x-api-key, so drop such spellings of the headers that Weir relies on.
+                  local function drop_other_spellings(headers)
+                    local others = {}
+                    for name in pairs(headers) do
+                      local read_as = name:gsub("%W", "-")
+                      local original = trusted[read_as] or read_as:match("^weir%-.*")
+                      if original and original ~= name then table.insert(others, name) end
+                    end
+                    for _, name in ipairs(others) do headers:remove(name) end
+                  end
+
                   function envoy_on_request(handle)
                     local headers = handle:headers()
-                    for i = 0, headers:getNumValues("x-api-key") - 1 do
-                      local key = headers:getAtIndex("x-api-key", i)
-                      if key ~= "" then return headers:replace("x-api-key", key) end
+                    drop_other_spellings(headers)
+
+                    -- To count by host, however the client spells it:
+                    -- headers:replace("weir-tenant", (headers:get(":authority"):lower():gsub(":%d*$", ""):gsub("%.$", "")))
+
+                    -- Envoy reports only a header's first line, so keep one: the first that has a key.
+                    for i = 0, headers:getNumValues(key_header) - 1 do
+                      local key = headers:getAtIndex(key_header, i)
+                      if key ~= "" then return headers:replace(key_header, key) end
                     end
                   end
+
                   -- Envoy denies with 429. A policy's denial may have a status of its own.
                   function envoy_on_response(handle)
                     local headers = handle:headers()
@@ -51,23 +81,23 @@ static_resources:
                     if headers:get(":status") == "429" then headers:replace(":status", status) end
                   end
           # Authentication that sets weir-plan, weir-tenant or weir-user goes here.
-          - name: envoy.filters.http.ratelimit
+          - name: weir.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: web
               # A request that times out passes uncounted, so this covers the queue of a flood.
               # It also leaves time to borrow from another region. Health checks find a node that hangs.
               timeout: 2s
-              # Fail open when Weir is down.
+              # While no node decides, requests pass. With true, they get 500.
               failure_mode_deny: false
               # Deny gRPC calls with RESOURCE_EXHAUSTED. The default, UNAVAILABLE, looks like an outage.
               rate_limited_as_resource_exhausted: true
-              rate_limit_service:
+              rate_limit_service: &weir_nodes
                 transport_api_version: V3
                 grpc_service:
                   envoy_grpc: { cluster_name: weir }
                   # For --auth required:
-                  # initial_metadata: [{ key: authorization, value: Bearer CALLER_TOKEN }]
+                  #tls initial_metadata: [{ key: authorization, value: Bearer CALLER_TOKEN }]
           - name: envoy.filters.http.router
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -78,22 +108,14 @@ static_resources:
               typed_per_filter_config:
                 envoy.filters.http.cors:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
-                  # The origins whose pages may call the app from a browser, with cookies.
+                  # To let the pages of these origins call the app, with cookies:
                   # allow_origin_string_match: [{ exact: "https://app.example" }]
                   allow_credentials: true
                   allow_methods: "*"
                   allow_headers: "*"
                   max_age: "600"
-              response_headers_to_add:
-              - header: { key: vary, value: Origin }
-              # This adds to the app's own list, which the policy's expose_headers would replace.
-              - header: { key: access-control-expose-headers, value: "Retry-After, RateLimit, RateLimit-Policy" }
-              routes:
-              - match: { prefix: / }
-                route:
-                  cluster: app
-                  # The default of 15 s cuts off streamed answers. A silent stream still ends after 5 minutes.
-                  timeout: 0s
+                weir.ratelimit: &weir_limits
+                  "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                   rate_limits:
                   # Without skip_if_absent, a request that lacks the header is not checked at all.
                   - actions:
@@ -104,6 +126,18 @@ static_resources:
                     - request_headers: { header_name: weir-plan, descriptor_key: plan, skip_if_absent: true }
                     - request_headers: { header_name: weir-tenant, descriptor_key: tenant, skip_if_absent: true }
                     - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
+                    # To leave the plan to the app:
+                    # - generic_key: { descriptor_key: weir.stage, descriptor_value: address }
+              response_headers_to_add:
+              - header: { key: vary, value: Origin }
+              # This adds to the app's own list, which the policy's expose_headers would replace.
+              - header: { key: access-control-expose-headers, value: "Retry-After, RateLimit, RateLimit-Policy" }
+              routes:
+              - match: { prefix: / }
+                route:
+                  cluster: app
+                  # The default of 15 s cuts off streamed answers. A silent stream still ends after 5 minutes.
+                  timeout: 0s
   clusters:
   - name: weir
     type: STRICT_DNS
@@ -123,6 +157,20 @@ static_resources:
       endpoints:
       - lb_endpoints:
         - endpoint: { address: { socket_address: { address: weir, port_value: 9081 } } }
+        # For each further node:
+        # - endpoint: { address: { socket_address: { address: weir-2, port_value: 9081 } } }
+    # For nodes with TLS:
+    #tls transport_socket:
+    #tls   name: envoy.transport_sockets.tls
+    #tls   typed_config:
+    #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+    #tls     sni: weir.internal
+    #tls     common_tls_context:
+    #tls       alpn_protocols: [h2]
+    #tls       tls_params: { tls_maximum_protocol_version: TLSv1_3 }
+    #tls       validation_context:
+    #tls         trusted_ca: { filename: /etc/weir/ca.pem }
+    #tls         match_typed_subject_alt_names: [{ san_type: DNS, matcher: { exact: weir.internal } }]
   - name: app
     type: STRICT_DNS
     load_assignment:

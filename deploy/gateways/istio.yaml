@@ -23,14 +23,31 @@ spec:
           "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
           default_source_code:
             inline_string: |
-              -- Envoy reports only a header's first line, so keep one: the first that has a key.
+              local key_header = ("x-api-key"):lower()
+              local trusted = { [key_header:gsub("%W", "-")] = key_header, ["x-forwarded-for"] = "x-forwarded-for" }
+
+              -- PHP and others read x_api_key as x-api-key, so drop such spellings of the headers that Weir relies on.
+              local function drop_other_spellings(headers)
+                local others = {}
+                for name in pairs(headers) do
+                  local read_as = name:gsub("%W", "-")
+                  local original = trusted[read_as] or read_as:match("^weir%-.*")
+                  if original and original ~= name then table.insert(others, name) end
+                end
+                for _, name in ipairs(others) do headers:remove(name) end
+              end
+
               function envoy_on_request(handle)
                 local headers = handle:headers()
-                for i = 0, headers:getNumValues("x-api-key") - 1 do
-                  local key = headers:getAtIndex("x-api-key", i)
-                  if key ~= "" then return headers:replace("x-api-key", key) end
+                drop_other_spellings(headers)
+
+                -- Envoy reports only a header's first line, so keep one: the first that has a key.
+                for i = 0, headers:getNumValues(key_header) - 1 do
+                  local key = headers:getAtIndex(key_header, i)
+                  if key ~= "" then return headers:replace(key_header, key) end
                 end
               end
+
               -- Envoy denies with 429. A policy's denial may have a status of its own.
               function envoy_on_response(handle)
                 local headers = handle:headers()

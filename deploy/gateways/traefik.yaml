@@ -34,12 +34,25 @@ http:
     weir-check:
       forwardAuth:
         address: http://weir:8081/v1/forward-auth/undecided=200&trust=listed&keyHeader=X-Api-Key&plan=free&header.plan=Weir-Plan&header.tenant=Weir-Tenant&header.user=Weir-User&costHeader=Weir-Cost
-        authRequestHeaders: [X-Api-Key, X-Forwarded-For, Weir-Plan, Weir-Tenant, Weir-User, Weir-Cost, Weir-Token, Traceparent, Tracestate]
+        # Add Traceparent and Tracestate to continue a trace. A client can force sampling with them.
+        authRequestHeaders: [X-Api-Key, X-Forwarded-For, Weir-Plan, Weir-Tenant, Weir-User, Weir-Cost, Weir-Token]
+        # PHP and others read an underscore or dot as a hyphen. This drops such spellings of the headers that Weir relies on.
+        # The file provider expands the template to one alternative for each hyphen.
+        authResponseHeadersRegex: '(?i)^(weir[^-a-z0-9].*
+          {{- range list "X-Api-Key" "X-Forwarded-For" }}{{ $words := splitList "-" . }}
+          {{- range $i := untilStep 1 (len $words) 1 -}}
+          |{{ slice $words 0 $i | join "[^a-z0-9]" }}[^-a-z0-9]{{ slice $words $i | join "[^a-z0-9]" }}
+          {{- end }}{{ end }})$'
         # Behind a load balancer:
         # trustForwardHeader: true
         # For a node with TLS:
-        # tls: { ca: /etc/weir/ca.pem }
+        #tls tls: { ca: /etc/weir/ca.pem }
     weir-cleanup:
       headers:
         customRequestHeaders:
           Weir-Token: ""
+    # Before 3.7.13, Traefik passes on "Upgrade: h2c", and a client can tunnel past every middleware. The guide says where to use this.
+    weir-no-upgrade:
+      headers:
+        customRequestHeaders:
+          Upgrade: ""

@@ -6,8 +6,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
+
+var yamlComment = regexp.MustCompile(`(?m)^ *#.*`)
 
 // Envoy is an Envoy process with one worker thread.
 type Envoy struct {
@@ -30,7 +33,8 @@ func (g *Group) Envoy(ctx context.Context, name, config string, upstreams map[st
 		pairs = append(pairs, socketAddress(from), socketAddress(to))
 	}
 	config = strings.NewReplacer(pairs...).Replace(config) + "\nadmin: { address: { socket_address: " + socketAddress(admin) + " } }\n"
-	if strings.Count(config, "port_value") != strings.Count(config, "{ address: "+Host{}.IP()+", port_value") {
+	active := yamlComment.ReplaceAllString(config, "")
+	if strings.Count(active, "port_value") != strings.Count(active, "{ address: "+Host{}.IP()+", port_value") {
 		return nil, fmt.Errorf("%s: an address is not on loopback; list it in upstreams:\n%s", name, config)
 	}
 	file := filepath.Join(g.Dir, name+".yaml")
