@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/model/httpfields"
 )
 
 // forwardOptions is what a gateway's configuration says in the forward-auth path.
@@ -142,14 +142,8 @@ func (o *forwardOptions) switched(name, on, off string) bool {
 func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckRequest, error) {
 	known := map[string]string{} // unlike a clone, it stays on the stack
 	maps.Copy(known, o.attributes)
-	for attribute, name := range o.attributeHeaders {
-		value, err := trustedHeader(h, name)
-		if err != nil {
-			return nil, err
-		}
-		if value != "" {
-			known[attribute] = value
-		}
+	if err := httpfields.ReadAttributes(known, h, o.attributeHeaders); err != nil {
+		return nil, err
 	}
 	attributes, err := headers.Request{
 		Method: h.Get("X-Forwarded-Method"), URI: h.Get("X-Forwarded-Uri"), Header: h,
@@ -159,11 +153,11 @@ func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckReque
 		return nil, err
 	}
 	check := &weirv1.CheckRequest{Attributes: attributes, LegacyHeaders: o.legacy, Costs: map[string]int64{}}
-	if check.Cost, err = headerCost(h, o.costHeader); err != nil {
+	if check.Cost, err = httpfields.ReadCost(h, o.costHeader); err != nil {
 		return nil, err
 	}
 	for unit, name := range o.unitHeaders {
-		cost, err := headerCost(h, name)
+		cost, err := httpfields.ReadCost(h, name)
 		if err != nil {
 			return nil, err
 		}
@@ -172,26 +166,4 @@ func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckReque
 		}
 	}
 	return check, nil
-}
-
-// trustedHeader reads a header that the gateway sets. A second line can only be the client's.
-func trustedHeader(h http.Header, name string) (string, error) {
-	lines := h.Values(name)
-	if len(lines) > 1 {
-		return "", fmt.Errorf("header %s appears more than once; the gateway must replace the client's copy", name)
-	}
-	return cmp.Or(lines...), nil
-}
-
-// headerCost returns the cost in a header, or nil if the header is absent or empty.
-func headerCost(h http.Header, name string) (*int64, error) {
-	text, err := trustedHeader(h, name)
-	if text == "" {
-		return nil, err
-	}
-	cost, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || cost < 0 {
-		return nil, fmt.Errorf("header %s must be a whole number, 0 or more", name)
-	}
-	return &cost, nil
 }
