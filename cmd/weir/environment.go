@@ -23,6 +23,7 @@ var alternatives = map[string][][2]string{
 	"weir override list":   {{"api-key", "search"}},
 	"weir usage show":      {{"api-key", "customer"}},
 	"weir token bootstrap": {{"postgres", "secret"}},
+	"weir health":          {{"listen", "admin-listen"}, {"listen", "app"}},
 	"weir regional":        {{"coordinator", "policies"}},
 }
 

@@ -17,7 +17,7 @@ var tasks = []struct {
 	{"Sell plans:", []string{"customer", "grant", "usage"}},
 	{"Help or stop one customer:", []string{"explain", "override", "reset", "refund", "settle", "block", "unblock"}},
 	{"See what happens:", []string{"status", "top", "traffic", "denials", "audit"}},
-	{"Run servers:", []string{"serve", "regional", "coordinator", "migrate", "health"}},
+	{"Run servers:", []string{"serve", "regional", "coordinator", "proxy", "migrate", "health"}},
 	{"Operate an installation:", []string{"doctor", "token", "region", "restore", "bench"}},
 	{otherTasks, []string{"version"}},
 }

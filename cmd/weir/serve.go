@@ -24,6 +24,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 		{"serve", "Run a node and a coordinator in one process, for one machine", &app.SingleConfig{Out: c.out}},
 		{"regional", "Run a limiter node", &app.RegionalConfig{}},
 		{"coordinator", "Run a coordinator", &app.CoordinatorConfig{}},
+		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", &app.ProxyConfig{}},
 		{"dev", "Run a coordinator and three regions in this process, to try Weir", &dev.Config{Out: c.out}},
 	} {
 		var profiles profiler

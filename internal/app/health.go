@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,13 +25,17 @@ const (
 // HealthConfig is weir health. Its flags have the names of a server's, so that one environment configures both.
 type HealthConfig struct {
 	listen, bind string
-	tls          credentials.TLSFiles
+	// adminListen and app are set for weir proxy.
+	adminListen, app string
+	tls              credentials.TLSFiles
 }
 
 // Register adds the flags.
 func (c *HealthConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.listen, "listen", ":8081", "address of the server's HTTP listener; a coordinator's default is :8080")
 	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address to ask if --listen names no host")
+	f.StringVar(&c.adminListen, "admin-listen", "", "address of weir proxy's own endpoints, to ask instead of --listen")
+	f.StringVar(&c.app, "app", "", "URL of weir proxy's app; if it is set, --admin-listen defaults to "+defaultAdminListen)
 	f.StringVar(&c.tls.Cert, "tls-cert", "", "PEM file with a client certificate, for a server with --tls-client-auth required")
 	f.StringVar(&c.tls.Key, "tls-key", "", "PEM file with the private key of --tls-cert")
 }
@@ -49,7 +54,7 @@ func (c *HealthConfig) Check(ctx context.Context) (state string, err error) {
 	defer cancel()
 	answer, err := askReadiness(ctx, address, certificates.ClientConfig())
 	if err != nil {
-		return "", fmt.Errorf("%w; check that the server is running, and give this command its --listen, and its --tls-cert and --tls-key if it requires client certificates", err)
+		return "", fmt.Errorf("%w; check that the server is running, and give this command its --listen (--admin-listen for a proxy), and its --tls-cert and --tls-key if it requires client certificates", err)
 	}
 	defer answer.Body.Close()
 	switch {
@@ -67,6 +72,10 @@ func (c *HealthConfig) Check(ctx context.Context) (state string, err error) {
 func (c *HealthConfig) address() (string, error) {
 	if err := CheckBind(c.bind); err != nil {
 		return "", err
+	}
+	if c.adminListen != "" || c.app != "" {
+		address, err := bindAddress("admin-listen", cmp.Or(c.adminListen, defaultAdminListen), c.bind)
+		return OnThisHost(address), err
 	}
 	address, err := bindAddress("listen", c.listen, c.bind)
 	return OnThisHost(address), err

@@ -54,7 +54,7 @@ var layers = [][]string{
 	// Services, and a node's link to its coordinators.
 	{"internal/rpc/auth", "internal/rpc/names"},
 	{"internal/rpc/node", "internal/rpc/control", "internal/node/follow", "internal/node/ledger"},
-	{"internal/console", "internal/doctor", "internal/tools", "chaos"},
+	{"internal/console", "internal/doctor", "internal/proxy", "internal/tools", "chaos"},
 
 	// Programs.
 	{"internal/app"},

@@ -1,0 +1,159 @@
+package app
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/net/http/httpguts"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/internal/app/member"
+	"github.com/weirhq/weir/internal/base/trace/export"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/proxy"
+	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/middleware"
+)
+
+// interruptGrace is how long requests may take to finish after Ctrl-C.
+const interruptGrace = 2 * time.Second
+
+// proxyProcess is a running weir proxy.
+type proxyProcess struct {
+	*ProxyConfig
+	protection   member.Protection
+	currentToken atomic.Pointer[string]
+	registry     *prometheus.Registry
+	proxy        *proxy.Proxy
+}
+
+// Run serves until ctx ends.
+func (c *ProxyConfig) Run(ctx context.Context) error {
+	p := &proxyProcess{ProxyConfig: c, registry: newRegistry()}
+	if err := p.load(); err != nil {
+		return err
+	}
+
+	callers, err := member.Listen(ctx, "listen", c.listen)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = callers.Close() }()
+	admin, err := member.Listen(ctx, "admin-listen", c.adminListen)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = admin.Close() }()
+
+	slog.InfoContext(ctx, "proxy is up", "listen", p.protection.Scheme()+callers.Addr().String(), "admin", admin.Addr().String(),
+		"app", c.app, "nodes", strings.Join(c.nodes, ","))
+	return p.serve(ctx, p.protection.Listener(callers), admin)
+}
+
+// load validates the flags, reads their files, and builds the handler.
+func (p *proxyProcess) load() error {
+	config, err := p.handlerConfig()
+	if err != nil {
+		return err
+	}
+	if p.protection, err = (&member.Settings{TLS: p.tls}).Protect(); err != nil {
+		return err
+	}
+	if err := p.reloadToken(); err != nil {
+		return err
+	}
+
+	if config.Node, err = p.dialNodes(); err != nil {
+		return err
+	}
+	config.AppTLS = p.protection.TLS.FollowingConfig("", config.App.Hostname())
+	p.proxy, err = proxy.New(config, p.registry)
+	return err
+}
+
+func (p *proxyProcess) reloadToken() error {
+	token, err := credentials.Value("token", p.token, p.tokenFile)
+	if err != nil {
+		return err
+	}
+	if !httpguts.ValidHeaderFieldValue(token) {
+		return errors.New("--token or --token-file must hold one token on one line")
+	}
+	p.currentToken.Store(&token)
+	return nil
+}
+
+func (p *proxyProcess) dialNodes() (middleware.Node, error) {
+	var secured []string
+	for _, text := range p.nodes {
+		u, err := serverURL("node", text, "http://localhost:8081")
+		if err != nil {
+			return nil, err
+		}
+		if u.Scheme == "https" {
+			secured = append(secured, u.Hostname())
+		}
+	}
+
+	var config *tls.Config
+	if len(secured) > 0 {
+		config = p.protection.TLS.FollowingConfig(p.tls.ServerName, secured...)
+	}
+	node, err := middleware.DialNodes(middleware.DialConfig{URLs: p.nodes, TLS: config, TokenFunc: func() string { return *p.currentToken.Load() }})
+	if err != nil {
+		return nil, errors.New("--node: " + strings.ReplaceAll(err.Error(), "DialConfig.TLS is set", "another does"))
+	}
+	return node, nil
+}
+
+// serve runs the listeners until signal ends. The admin endpoints and the reloads last until the requests have finished.
+func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener) error {
+	host, _ := os.Hostname()
+	traces := export.Start(signal, "", host)
+	defer traces.Stop()
+
+	accepting, release := afterDelay(signal, host, p.shutdownDelay)
+	defer release()
+	group, accepting := errgroup.WithContext(accepting)
+	running, finish := context.WithCancel(context.WithoutCancel(signal))
+	defer finish()
+
+	// Readiness does not depend on the nodes, or their outage would take every proxy out of service.
+	endpoints := http.NewServeMux()
+	member.HandleOps(endpoints, p.registry, member.UntilStopping(signal, func() error { return nil }))
+	group.Go(new(member.Settings).ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
+	group.Go(func() error { return serve.HTTP(running, admin, endpoints) })
+	group.Go(func() error {
+		paceGC(running, nodeGrowth(func() float64 { return 0 }))
+		return nil
+	})
+
+	server := proxy.NewServer(traces.Proxy(p.proxy))
+	group.Go(func() error {
+		if err := server.Serve(callers); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
+	})
+
+	<-accepting.Done()
+	end := time.Now().Add(interruptGrace)
+	if terminated, ok := errors.AsType[TerminatedError](context.Cause(signal)); ok {
+		end = terminated.At.Add(p.shutdownGrace)
+	}
+	grace, cancel := context.WithDeadline(running, end)
+	defer cancel()
+	p.proxy.Shutdown(grace, server)
+
+	finish()
+	return group.Wait()
+}

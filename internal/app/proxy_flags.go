@@ -1,0 +1,106 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/proxy"
+	"github.com/weirhq/weir/quota"
+)
+
+// defaultAdminListen is on loopback, since a proxy may face the internet.
+const defaultAdminListen = "127.0.0.1:8001"
+
+// ProxyConfig is weir proxy.
+type ProxyConfig struct {
+	// handler is completed by Run.
+	handler proxy.Config
+
+	listen, adminListen string
+	app                 string
+	nodes               []string
+	token, tokenFile    string
+	tls                 credentials.TLSFiles
+
+	shutdownDelay, shutdownGrace time.Duration
+}
+
+// Register adds the flags.
+func (c *ProxyConfig) Register(f *pflag.FlagSet) {
+	f.StringVar(&c.listen, "listen", ":8000", "address at which callers reach the app")
+	f.StringVar(&c.adminListen, "admin-listen", defaultAdminListen, "address of /readyz, /livez and /metrics, in plain HTTP")
+	f.StringVar(&c.app, "app", "", "URL of the app, such as http://localhost:3000")
+	f.StringSliceVar(&c.nodes, "node", []string{"http://localhost:8081"}, "URLs of the nodes in this region")
+	f.StringVar(&c.token, "token", "", "API token for the nodes, with role caller; prefer WEIR_TOKEN or --token-file")
+	f.StringVar(&c.tokenFile, "token-file", "", "file that holds the API token; reloaded when it changes")
+	c.tls.Register(f)
+	f.Lookup("tls-cert").Usage += "; --listen then serves HTTPS"
+	f.Lookup("tls-ca").Usage = "PEM file with the certificate authorities of the nodes and the app (default: the system's)"
+
+	h := &c.handler
+	f.StringVar(&h.KeyHeader, "key-header", "", "header from which the app reads API keys (default: both X-Api-Key and Authorization count)")
+	f.StringToStringVar(&h.Attributes, "attribute", nil, "attribute of every check, as `NAME=VALUE`; may be repeated. plan is free, unless you set it, or remove it with plan=")
+	f.StringToStringVar(&h.AttributeHeaders, "attribute-header", nil,
+		"read an attribute from a header of --trusted-proxies, as `NAME=HEADER`; may be repeated. They must overwrite the caller's header")
+	f.Lookup("attribute").DefValue = ""
+	f.Lookup("attribute-header").DefValue = ""
+	f.Var((*proxiesFlag)(&h.Proxies), "trusted-proxies", "addresses or CIDR networks of the gateways and load balancers whose X-Forwarded-* and Forwarded headers are believed (default: none)")
+	f.StringSliceVar(&h.Origins, "allow-origins", nil, "origins whose pages may call the app from a browser, such as https://app.example; * allows all, without cookies")
+	f.StringSliceVar(&h.ClosedRoutes, "fail-closed", nil, `routes that get 503 while no node answers, such as "POST /login", or * for all (default: requests pass uncounted)`)
+	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer")
+
+	f.Var(quota.DurationFlag(&c.shutdownDelay, 5*time.Second), "shutdown-delay", "after SIGTERM, keep accepting requests for this time while health checks fail")
+	f.Var(quota.DurationFlag(&c.shutdownGrace, defaultShutdownGrace), "shutdown-grace", "until this time after SIGTERM, let requests and sockets finish; keep it 10s below the time to SIGKILL")
+}
+
+// handlerConfig validates the flags, and returns the handler's configuration without its connections.
+func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
+	h = c.handler
+	switch {
+	case c.shutdownDelay < 0:
+		return h, errShutdownDelay
+	case c.shutdownGrace < c.shutdownDelay:
+		return h, errors.New("--shutdown-grace includes --shutdown-delay, and cannot be shorter")
+	case len(c.nodes) == 0:
+		return h, errors.New("--node is empty; list at least one, for example http://localhost:8081")
+	case h.KeyHeader != "" && !httpguts.ValidHeaderFieldName(h.KeyHeader):
+		return h, fmt.Errorf("--key-header: %q must name one header, for example X-Api-Key", h.KeyHeader)
+	case len(h.AttributeHeaders) > 0 && len(h.Proxies) == 0:
+		return h, errors.New("--attribute-header needs --trusted-proxies, which lists the gateways that set the header")
+	}
+	for attribute, name := range h.AttributeHeaders {
+		if attribute == "" || !httpguts.ValidHeaderFieldName(name) {
+			return h, fmt.Errorf("--attribute-header: %q must name an attribute and one header, for example user=X-User", attribute+"="+name)
+		}
+	}
+	if _, unnamed := h.Attributes[""]; unnamed {
+		return h, errors.New("--attribute needs a name, as in plan=trial")
+	}
+
+	h.Attributes = map[string]string{"plan": "free"}
+	maps.Copy(h.Attributes, c.handler.Attributes)
+	maps.DeleteFunc(h.Attributes, func(_, value string) bool { return value == "" })
+
+	h.App, err = serverURL("app", c.app, "http://localhost:3000")
+	if err == nil && strings.Trim(h.App.Path, "/") != "" {
+		err = errors.New("--app cannot have a path, because the app gets each path as it was sent")
+	}
+	return h, err
+}
+
+// serverURL parses a flag's URL. The error leaves it out, since it may hold a password.
+func serverURL(flag, text, example string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSpace(text))
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil || u.RawQuery+u.Fragment != "" {
+		return nil, fmt.Errorf("--%s must be an http or https URL without a user or query, for example %s", flag, example)
+	}
+	return u, nil
+}

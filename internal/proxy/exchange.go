@@ -1,0 +1,230 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/http/httputil"
+	"net/textproto"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/background"
+)
+
+// flushDelay is how long a part of a response with a declared length may wait for the rest.
+// A short response then takes one write. Any other response is flushed at once.
+const flushDelay = 5 * time.Millisecond
+
+// outcome is how a request has ended, and the label of its metric.
+type outcome string
+
+const (
+	notForwarded outcome = "not_forwarded"
+	served       outcome = "served"
+	// abandoned is a request whose caller left, or broke off the upload, before the app's answer.
+	abandoned outcome = "abandoned"
+	appError  outcome = "app_error"
+	noAnswer  outcome = "no_answer"
+)
+
+// quiet takes the messages of net/http. Any caller can cause them, and the proxy logs the app's failures itself.
+var quiet = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
+
+type exchangeKey struct{}
+
+// exchange is one request, and the app's answer to it.
+type exchange struct {
+	proxy      *Proxy
+	peer       peer
+	attributes map[string]string
+	// upload is nil for a request without a body.
+	upload *upload
+
+	// The following are set once the request is admitted.
+	w       http.ResponseWriter
+	in      *http.Request
+	reverse httputil.ReverseProxy
+	// disconnect ends the call to the app.
+	disconnect context.CancelFunc
+
+	outcome outcome
+	// cost holds the lines of the app's Weir-Cost.
+	cost []string
+}
+
+func exchangeIn(ctx context.Context) *exchange {
+	x, _ := ctx.Value(exchangeKey{}).(*exchange) // Proxy.ServeHTTP has set it
+	return x
+}
+
+// forward passes an admitted request to the app. Its slots are held until this returns.
+func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
+	ctx, disconnect := context.WithCancel(context.WithoutCancel(r.Context()))
+	defer disconnect()
+	defer context.AfterFunc(x.proxy.aborted, disconnect)()
+	defer context.AfterFunc(r.Context(), func() {
+		background.Sleep(ctx, x.proxy.hangUpWait)
+		disconnect()
+	})()
+
+	x.w = w
+	x.in = r
+	x.disconnect = disconnect
+	x.reverse = httputil.ReverseProxy{
+		Rewrite: x.rewrite, Transport: x, ModifyResponse: x.receive, ErrorHandler: x.fail, BufferPool: &buffers, ErrorLog: quiet,
+	}
+
+	defer x.correct(r.Context()) // also when ReverseProxy aborts a broken response with a panic
+	x.reverse.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// RoundTrip calls the app, and keeps its cost out of informational responses.
+func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
+	trace := httptrace.ContextClientTrace(r.Context())
+	passOn := trace.Got1xxResponse
+	trace.Got1xxResponse = func(status int, h textproto.MIMEHeader) error {
+		h.Del(costHeader)
+		return passOn(status, h)
+	}
+	return x.proxy.app.RoundTrip(r)
+}
+
+// receive takes the head of the app's answer.
+func (x *exchange) receive(res *http.Response) error {
+	x.outcome = served
+	switch {
+	case x.callerLeft():
+		x.outcome = abandoned
+	case res.StatusCode >= http.StatusInternalServerError:
+		x.outcome = appError
+	}
+
+	x.takeCost(res.Header)
+	if res.StatusCode == http.StatusSwitchingProtocols {
+		return nil
+	}
+
+	if _, typed := res.Header["Content-Type"]; !typed {
+		x.w.Header()["Content-Type"] = nil // or net/http would guess one
+	}
+	x.closeIfUploading()
+
+	_, costFollows := res.Trailer[costHeader]
+	delete(res.Trailer, costHeader)
+	if len(res.Trailer) > 0 {
+		res.Header.Del("Content-Length") // HTTP/1.1 has trailers only after chunks
+	}
+
+	switch {
+	case x.in.Method == http.MethodHead:
+		res.ContentLength = 0 // a flush would end the response before its slot is free
+	case res.ContentLength > 0:
+		x.reverse.FlushInterval = flushDelay
+	case res.ContentLength < 0 && !costFollows:
+		context.AfterFunc(x.in.Context(), x.disconnect) // a stream may have no end but the caller's leaving
+	}
+	res.Body = &download{ReadCloser: res.Body, exchange: x, response: res, costFollows: costFollows}
+	return nil
+}
+
+// fail answers a request that got no answer from the app.
+func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
+	x.closeIfUploading()
+
+	if op, ok := errors.AsType[*net.OpError](err); x.callerLeft() && (!ok || op.Op != "dial") {
+		x.outcome = abandoned
+		headers.Invalid("The request was broken off.").Write(w)
+		return
+	}
+
+	x.outcome = noAnswer
+	x.proxy.log.Warn(x.in.Context(), "the app did not answer; check --app, and that the app is running", "app", x.proxy.config.App.String(), "error", err)
+	headers.Problem{
+		Type: "/errors/bad-gateway", Title: "Bad gateway", Status: http.StatusBadGateway, Detail: "The service did not answer.", Code: "BAD_GATEWAY",
+	}.Write(w)
+}
+
+func (x *exchange) callerLeft() bool {
+	return x.in.Context().Err() != nil || (x.upload != nil && x.upload.broken.Load())
+}
+
+// closeIfUploading lets an answer begin before the upload has ended. To keep an HTTP/1.1
+// connection, net/http would first discard the rest of the upload.
+func (x *exchange) closeIfUploading() {
+	if x.in.ProtoMajor == 1 && x.upload != nil && !x.upload.complete.Load() {
+		x.w.Header().Set("Connection", "close")
+	}
+}
+
+func (x *exchange) takeCost(h http.Header) {
+	if lines := h[costHeader]; len(lines) > 0 {
+		x.cost = lines
+	}
+	delete(h, costHeader)
+}
+
+// correct refunds a request that the app has failed, or charges the cost that it has reported.
+func (x *exchange) correct(ctx context.Context) {
+	failed := x.outcome == appError || x.outcome == noAnswer
+	switch {
+	case failed && !x.proxy.config.BillErrors:
+		x.proxy.corrections.refund(ctx)
+	case len(x.cost) > 0:
+		x.proxy.corrections.settle(ctx, x.cost)
+	}
+}
+
+// upload is the body of a request. The transport reads it in a goroutine of its own.
+type upload struct {
+	io.ReadCloser
+	exchange *exchange
+	trailer  http.Header
+
+	complete, broken atomic.Bool
+}
+
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.ReadCloser.Read(p)
+	switch {
+	case errors.Is(err, io.EOF):
+		u.exchange.proxy.guarded.cleanTrailer(u.trailer)
+		u.complete.Store(true)
+	case err != nil:
+		u.broken.Store(true)
+	}
+	return n, err
+}
+
+// download is the body of the app's answer.
+type download struct {
+	io.ReadCloser
+	exchange *exchange
+	response *http.Response
+	// costFollows says that the app has announced Weir-Cost as a trailer.
+	costFollows bool
+}
+
+func (d *download) Read(p []byte) (int, error) {
+	n, err := d.ReadCloser.Read(p)
+	if x := d.exchange; err != nil && !errors.Is(err, io.EOF) && !x.callerLeft() {
+		x.proxy.log.Warn(x.in.Context(), "a response of the app was cut off, and stays billed", "error", err)
+	}
+	return n, err
+}
+
+// Close reads on for an announced cost if the caller has left. ReverseProxy calls it before it passes on the trailers.
+func (d *download) Close() error {
+	if d.costFollows {
+		_, _ = io.Copy(io.Discard, d.ReadCloser) // without the trailer, the estimate stays charged
+	}
+
+	err := d.ReadCloser.Close()
+	d.exchange.takeCost(d.response.Trailer)
+	return err
+}

@@ -1,0 +1,49 @@
+package proxy
+
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/weirhq/weir/middleware"
+)
+
+type metrics struct {
+	requests                      map[outcome]prometheus.Counter
+	invalidCosts, lostCorrections prometheus.Counter
+}
+
+func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight *atomic.Int64) *metrics {
+	with := promauto.With(reg)
+	with.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "weir_proxy_requests_in_flight", Help: "Requests, streams and sockets that weir proxy has open.",
+	}, func() float64 { return float64(inFlight.Load()) })
+	with.NewCounterFunc(prometheus.CounterOpts{
+		Name: "weir_proxy_undecided_checks_total",
+		Help: "Checks of weir proxy that no node decided. Their requests passed uncounted, unless --fail-closed lists the route.",
+	}, func() float64 {
+		stats := limiter.Stats()
+		return float64(stats.Shed + stats.Failed)
+	})
+
+	m := &metrics{
+		requests: map[outcome]prometheus.Counter{},
+		invalidCosts: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_proxy_invalid_costs_total", Help: "Responses whose Weir-Cost could not be read. The estimate stayed charged.",
+		}),
+		lostCorrections: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_proxy_lost_corrections_total", Help: "Refunds and reported costs that no node took. The estimate stayed charged.",
+		}),
+	}
+
+	requests := with.NewCounterVec(prometheus.CounterOpts{
+		Name: "weir_proxy_requests_total",
+		Help: "Requests that weir proxy has finished: served, app_error (the app's 5xx), no_answer (502), " +
+			"abandoned (the caller left before the answer), or not_forwarded (denials, invalid requests and preflights).",
+	}, []string{"outcome"})
+	for _, o := range []outcome{served, appError, noAnswer, abandoned, notForwarded} {
+		m.requests[o] = requests.WithLabelValues(string(o))
+	}
+	return m
+}

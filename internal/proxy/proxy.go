@@ -1,0 +1,129 @@
+// Package proxy is the handler of weir proxy: package middleware before an httputil.ReverseProxy.
+// It decides nothing itself, and has one app.
+//
+// A request is screened (request.go), checked by the middleware, and forwarded (exchange.go).
+// The call to the app does not end when the caller hangs up. The app would go on working, so the
+// caller could exceed a concurrency limit, and avoid a cost that is reported afterwards.
+// Refunds and reported costs are sent in the background (corrections.go).
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/httpfields"
+	"github.com/weirhq/weir/middleware"
+)
+
+// Config configures a Proxy. Errors name the flags of weir proxy.
+type Config struct {
+	// App is a URL without a path. AppTLS may be nil.
+	App    *url.URL
+	AppTLS *tls.Config
+	Node   middleware.Node
+
+	// KeyHeader is as in middleware.Config.
+	KeyHeader string
+	// Attributes are sent with every check.
+	Attributes map[string]string
+	// AttributeHeaders names a header for each attribute. Only those of Proxies are read.
+	AttributeHeaders map[string]string
+	Proxies          headers.Proxies
+
+	// Origins are those of middleware.AllowOrigins.
+	Origins []string
+	// ClosedRoutes are patterns of the routes to refuse while no node answers.
+	ClosedRoutes []string
+	// BillErrors turns off the refund of requests that the app has failed.
+	BillErrors bool
+}
+
+// Proxy limits the requests to one app.
+type Proxy struct {
+	config  Config
+	guarded guardedHeaders
+	// chain answers preflights, and screens, checks and forwards the other requests.
+	chain http.Handler
+	app   *transport
+
+	corrections *corrections
+	metrics     *metrics
+	log         throttle.Log
+
+	// hangUpWait is how long the app may work for a caller who has left.
+	hangUpWait time.Duration
+	inFlight   atomic.Int64
+	// aborted ends when the shutdown cuts off the remaining requests.
+	aborted context.Context //nolint:containedctx // the lifetime of the proxy, not of a call
+	abort   context.CancelFunc
+}
+
+// New returns a proxy, and registers its metrics.
+func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
+	closed, err := matchRoutes(c.ClosedRoutes)
+	if err != nil {
+		return nil, fmt.Errorf("--fail-closed: %w", err)
+	}
+
+	p := &Proxy{config: c, guarded: guardHeaders(c), app: newTransport(c.AppTLS), hangUpWait: 5 * time.Minute}
+	limiter := middleware.New(middleware.Config{
+		Node: c.Node, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
+		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
+	})
+
+	limited := limiter.HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { exchangeIn(r.Context()).forward(w, r) }))
+	p.chain, err = middleware.AllowOrigins(p.screen(limited), c.Origins...)
+	if err != nil {
+		return nil, fmt.Errorf("--allow-origins: %w", err)
+	}
+
+	p.metrics = newMetrics(reg, limiter, &p.inFlight)
+	p.corrections = &corrections{jobs: background.NewGroup(), metrics: p.metrics}
+	p.aborted, p.abort = context.WithCancel(context.Background())
+	return p, nil
+}
+
+// ServeHTTP answers one request.
+func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.inFlight.Add(1)
+	defer p.inFlight.Add(-1)
+
+	x := &exchange{proxy: p, peer: p.peerOf(r), attributes: p.config.Attributes, outcome: notForwarded}
+	defer func() { p.metrics.requests[x.outcome].Inc() }()
+
+	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
+	if r.ContentLength != 0 {
+		x.upload = &upload{ReadCloser: r.Body, exchange: x, trailer: r.Trailer}
+		r.Body = x.upload
+	}
+	p.chain.ServeHTTP(w, r)
+}
+
+// screen refuses the requests that cannot be counted as the app would read them, and reads the attributes of the others.
+func (p *Proxy) screen(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		err := checkTarget(r)
+		if x := exchangeIn(r.Context()); err == nil && x.peer.listed && len(p.config.AttributeHeaders) > 0 {
+			x.attributes = map[string]string{}
+			maps.Copy(x.attributes, p.config.Attributes)
+			err = httpfields.ReadAttributes(x.attributes, r.Header, p.config.AttributeHeaders)
+		}
+
+		if err != nil {
+			headers.Invalid(err.Error()).Write(w)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

@@ -1,0 +1,189 @@
+package proxy
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/weirhq/weir/headers"
+)
+
+// peer is the other end of a caller's connection.
+type peer struct {
+	address netip.Addr
+	// listed says that it is one of Config.Proxies.
+	listed bool
+}
+
+func (p *Proxy) peerOf(r *http.Request) peer {
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // the listener is TCP
+	address := remote.Addr().Unmap().WithZone("")
+	listed := p.config.Proxies.Trust(address)
+
+	if !listed && len(r.Header["X-Forwarded-For"]) > 0 && headers.Private.Trust(address) {
+		p.log.Warn(r.Context(), "ignoring X-Forwarded-For; if the peer is your gateway or load balancer, list it in --trusted-proxies", "peer", address)
+	}
+	return peer{address, listed}
+}
+
+// checkTarget refuses a tunnel, whose content would not be counted, and a target that is no path.
+func checkTarget(r *http.Request) error {
+	switch {
+	case r.Method == http.MethodConnect:
+		return errors.New("the method CONNECT is not supported")
+	case r.URL.Opaque != "", strings.Contains(r.RequestURI, " "): // HTTP/2 can carry a space
+		return errors.New("the request's target must be a path without spaces")
+	}
+	return nil
+}
+
+// guardedHeaders holds the headers that a check is made from. Many servers, such as PHP's, read
+// X_Api_Key and X.Api.Key as X-Api-Key, so the app must get no other spelling of them.
+type guardedHeaders struct {
+	// keys and attributes are in the spelling of http.Header.
+	keys, attributes []string
+}
+
+func guardHeaders(c Config) guardedHeaders {
+	g := guardedHeaders{keys: []string{"X-Api-Key", "Authorization"}}
+	if c.KeyHeader != "" {
+		g.keys = []string{http.CanonicalHeaderKey(c.KeyHeader)}
+	}
+	for _, name := range c.AttributeHeaders {
+		g.attributes = append(g.attributes, http.CanonicalHeaderKey(name))
+	}
+	return g
+}
+
+// passes reports whether the app may get a header from a peer that is listed, or from another.
+func (g guardedHeaders) passes(name string, listed bool) bool {
+	alike := func(guarded string) bool { return len(name) == len(guarded) && startsLike(name, guarded) }
+
+	switch {
+	case slices.Contains(g.keys, name):
+		return true
+	case startsLike(name, "Weir-"), slices.ContainsFunc(g.keys, alike):
+		return false
+	case slices.ContainsFunc(g.attributes, alike):
+		return listed && slices.Contains(g.attributes, name)
+	case name == "Forwarded", startsLike(name, "X-Forwarded-"):
+		return listed && !strings.ContainsFunc(name, func(r rune) bool { return r != '-' && fold(byte(r)) == '-' })
+	}
+	return true
+}
+
+// cleanTrailer removes all guarded names, since some servers merge trailers into the headers.
+func (g guardedHeaders) cleanTrailer(trailer http.Header) {
+	for name := range trailer {
+		if !g.passes(name, false) || slices.Contains(g.keys, name) {
+			delete(trailer, name)
+		}
+	}
+}
+
+// startsLike is strings.HasPrefix for a server that ignores case, and reads all punctuation alike.
+func startsLike(name, prefix string) bool {
+	if len(name) < len(prefix) {
+		return false
+	}
+	for i := range len(prefix) {
+		if fold(name[i]) != fold(prefix[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+func fold(c byte) byte {
+	switch {
+	case 'A' <= c && c <= 'Z':
+		return c + 'a' - 'A'
+	case 'a' <= c && c <= 'z', '0' <= c && c <= '9':
+		return c
+	}
+	return '-'
+}
+
+// rewrite makes the request to the app.
+func (x *exchange) rewrite(r *httputil.ProxyRequest) {
+	r.Out.URL = target(x.proxy.config.App, r.In.URL)
+
+	h := r.Out.Header
+	for name := range h {
+		if !x.proxy.guarded.passes(name, x.peer.listed) {
+			delete(h, name)
+		}
+	}
+	x.peer.setForwarding(h, r.In)
+	propagation.TraceContext{}.Inject(r.Out.Context(), propagation.HeaderCarrier(h)) // only while tracing is on
+
+	// Later requests would use an h2c tunnel, and pass uncounted.
+	if strings.Contains(strings.ToLower(h.Get("Upgrade")), "h2c") {
+		h.Del("Upgrade")
+		h.Del("Connection")
+		h.Del("Http2-Settings")
+	}
+
+	// The server fills in this map at the end of the body, so a copy would stay empty.
+	r.Out.Trailer = r.In.Trailer
+	x.proxy.guarded.cleanTrailer(r.Out.Trailer)
+}
+
+// target returns the app's URL with the path and query as they were sent.
+func target(app, sent *url.URL) *url.URL {
+	u := &url.URL{Scheme: app.Scheme, Host: app.Host, RawQuery: sent.RawQuery, ForceQuery: sent.ForceQuery}
+	path := cmp.Or(sent.RawPath, sent.EscapedPath())
+	if !strings.HasPrefix(path, "//") {
+		u.Opaque = path // net/http writes it unchanged
+		return u
+	}
+
+	// An opaque path with two slashes would be sent as a host. RawPath is used only if all of it is
+	// valid, so escape the bytes that are not. Otherwise %2F would become a slash.
+	var valid strings.Builder
+	for i := range len(path) {
+		if c := path[i : i+1]; strings.Contains("/%!$&'()*+,;=:@[]", c) {
+			valid.WriteString(c)
+		} else {
+			valid.WriteString(url.PathEscape(c))
+		}
+	}
+	u.Path = sent.Path
+	u.RawPath = valid.String()
+	return u
+}
+
+// setForwarding passes on a listed proxy's forwarding headers, and sets ours for another peer.
+func (p peer) setForwarding(h http.Header, in *http.Request) {
+	address := p.address.String()
+	if p.listed {
+		for _, name := range []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto"} {
+			if values, ok := in.Header[name]; ok {
+				h[name] = values
+			}
+		}
+		h["X-Forwarded-For"] = []string{strings.Join(append(slices.Clip(in.Header["X-Forwarded-For"]), address), ", ")}
+		return
+	}
+
+	scheme := "http"
+	if in.TLS != nil {
+		scheme = "https"
+	}
+	node := address
+	if p.address.Is6() {
+		node = `"[` + address + `]"`
+	}
+	h["X-Forwarded-For"] = []string{address}
+	h["X-Forwarded-Host"] = []string{in.Host}
+	h["X-Forwarded-Proto"] = []string{scheme}
+	h["Forwarded"] = []string{"for=" + node + ";host=" + strconv.Quote(in.Host) + ";proto=" + scheme}
+}

@@ -1,0 +1,82 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+)
+
+// Only headers and idle connections time out, since a body or response may take any time.
+const (
+	headerTimeout  = 10 * time.Second // also for the TLS handshake
+	maxHeaderBytes = 64 << 10
+	// idleTimeout exceeds the ten minutes for which cloud load balancers may reuse a connection.
+	idleTimeout = 11 * time.Minute
+)
+
+const (
+	// abortWait is how long a request that the shutdown has cut off may take to end.
+	abortWait = time.Second
+	// releaseTimeout is that of the middleware, which finishes a slow release after its request has ended.
+	releaseTimeout = 400 * time.Millisecond
+	pollInterval   = 10 * time.Millisecond
+)
+
+// NewServer returns the server for the app's port. h is a Proxy, or wraps one.
+func NewServer(h http.Handler) *http.Server {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+
+	return &http.Server{
+		Handler: countPanics(h), Protocols: &protocols, DisableGeneralOptionsHandler: true, ErrorLog: quiet,
+		ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: maxHeaderBytes, IdleTimeout: idleTimeout,
+	}
+}
+
+// countPanics logs and counts a panic, and drops the connection, since the response may have begun.
+func countPanics(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			value := recover()
+			if err, _ := value.(error); errors.Is(err, http.ErrAbortHandler) || background.Recovered(value) {
+				panic(http.ErrAbortHandler) //nolint:forbidigo // this asks net/http to drop the connection
+			}
+		}()
+		next.ServeHTTP(w, r)
+	})
+}
+
+// Shutdown stops the server, and lets requests and sockets finish until grace ends.
+// It returns when their slots are free and their corrections are sent.
+func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
+	_ = server.Shutdown(grace) // it does not wait for sockets
+	p.awaitRequests(grace)
+
+	if open := p.inFlight.Load(); open > 0 {
+		slog.WarnContext(grace, "cutting off the requests that are still open; --shutdown-grace sets their time after SIGTERM", "requests", open)
+	}
+
+	// The app's side ends first, so that a request without an answer gets its 502 and its refund.
+	for _, cut := range []func(){p.abort, func() { _ = server.Close() }} {
+		cut()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(grace), abortWait)
+		p.awaitRequests(ctx)
+		cancel()
+	}
+
+	released := time.After(releaseTimeout)
+	p.corrections.jobs.Close()
+	<-released
+}
+
+func (p *Proxy) awaitRequests(ctx context.Context) {
+	for p.inFlight.Load() > 0 && ctx.Err() == nil {
+		background.Sleep(ctx, pollInterval)
+	}
+}
