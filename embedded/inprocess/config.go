@@ -106,7 +106,11 @@ type Cluster struct {
 
 	// Secret authenticates the members to each other, so the node needs no API token (--secret).
 	// SecretFile replaces it, and is reread during a rotation (--secret-file).
+	// A node with Coordinators or Join needs one, unless Listen and Gossip are on loopback.
 	Secret, SecretFile string
+	// Insecure starts such a node without a secret, for a cluster that has none (--insecure).
+	// Anybody who reaches its ports can then read customers and change usage.
+	Insecure bool
 	// TLS has the certificate of Listen, and the authorities of the other members (--tls-*).
 	TLS TLSFiles
 	// RequireClientCerts refuses connections to Listen without a certificate of TLS.CA
@@ -189,6 +193,7 @@ func (c *Cluster) settings() member.Settings {
 		GossipAdvertise: c.GossipAdvertise,
 		Join:            slices.Clone(c.Join),
 		Secrets:         credentials.SecretSource{Secret: c.Secret, File: c.SecretFile},
+		Insecure:        c.Insecure,
 		TLS:             credentials.TLSFiles(c.TLS),
 	}
 	if c.RequireTokens {

@@ -36,6 +36,7 @@ var fieldOfFlag = map[string]string{
 	"--gossip-advertise": "Cluster.GossipAdvertise",
 	"--secret":           "Cluster.Secret",
 	"--secret-file":      "Cluster.SecretFile",
+	"--insecure":         "Cluster.Insecure",
 	"--tls-cert":         "Cluster.TLS.Cert",
 	"--tls-key":          "Cluster.TLS.Key",
 	"--tls-ca":           "Cluster.TLS.CA",

@@ -86,6 +86,10 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := c.RequireSecret(p); err != nil {
+		return err
+	}
+
 	l, err := member.Listen(ctx, "listen", c.Listen)
 	if err != nil {
 		return err
@@ -96,9 +100,6 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		return err
 	}
 	c.WarnIfExposed(p, g, l.Addr())
-	if c.InMemory == nil && p.Secrets.Primary() == "" {
-		slog.Warn("there is no cluster secret, so the procedures for nodes answer without a token; give all nodes and coordinators the same --secret-file")
-	}
 	return c.run(ctx, coordinatorResources{protection: p, ledger: ledger, http: l, gossip: g})
 }
 

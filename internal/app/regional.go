@@ -70,7 +70,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	c.TrustedProxies = c.Gateways.TrustedProxies
-	loaded, err := assembly.Load(ctx, c.Config)
+	loaded, err := assembly.Load(ctx, c.Config, member.Address{Flag: "--grpc", Value: c.GRPC})
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,8 @@ type Loaded struct {
 
 // Load reads a node's files, and finds its region if it names none.
 // Call it before opening a listener, where callers would wait meanwhile.
-func Load(ctx context.Context, c Config) (*Loaded, error) {
+// further has the addresses of any listeners that the caller serves itself.
+func Load(ctx context.Context, c Config, further ...member.Address) (*Loaded, error) {
 	tokens := &auth.TokenCache{File: c.StaticTokens, Follows: c.AuthRequired() && c.Policies == ""}
 	p, err := c.Protect()
 	if err := cmp.Or(err, c.Validate(), tokens.ReloadStatic()); err != nil {
@@ -85,6 +86,11 @@ func Load(ctx context.Context, c Config) (*Loaded, error) {
 	options, err := c.StoreOptions(c.Logger)
 	if err != nil {
 		return nil, err
+	}
+	if len(c.Join) > 0 || len(c.followed()) > 0 {
+		if err := c.RequireSecret(p, further...); err != nil {
+			return nil, err
+		}
 	}
 
 	l := &Loaded{config: c, protection: p, tokens: tokens, store: options, snapshot: follow.ReadSnapshot(c.Snapshot)}

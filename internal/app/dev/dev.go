@@ -97,6 +97,7 @@ func (c *Config) Run(ctx context.Context) error {
 		node := app.RegionalConfig{GRPC: listener(i + 1001)}
 		node.Config = assembly.Config{Region: region, Coordinators: []string{"http://" + address(0)}, ReportInterval: devInterval}
 		node.Name, node.Listen, node.Gossip, node.Join = "n1", listener(i+1), gossip(i+1), []string{gossip(0)}
+		node.Insecure = true // for --bind; a trial has no credentials
 		node.Advertise = "http://" + address(i+1)
 		node.Redis, node.StoreDeadline, node.InProcess = []string{redis.Addr()}, cmp.Or(c.StoreDeadline, devStoreDeadline), true
 		r := &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, node.Advertise)}
@@ -105,6 +106,7 @@ func (c *Config) Run(ctx context.Context) error {
 		sim.state.Regions = append(sim.state.Regions, console.PlaygroundRegion{Name: region, Redis: true})
 	}
 	coordinator := app.CoordinatorConfig{UsageConfig: c.UsageConfig, ReportInterval: devInterval, InMemory: &rows, Playground: sim}
+	coordinator.Insecure = true
 	coordinator.DenialRetention = denials.DefaultRetention
 	coordinator.Name, coordinator.Listen, coordinator.Gossip = "coordinator", listener(0), gossip(0)
 	started, awaitCoordinator := startSignal()

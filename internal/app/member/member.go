@@ -43,6 +43,8 @@ type Settings struct {
 	TLS                     credentials.TLSFiles
 	Auth, ClientAuth        string
 	ShutdownDelay           time.Duration
+	// Insecure lets a member of a cluster listen beyond loopback without a secret.
+	Insecure bool
 	// FindingsGrace replaces doctor.DefaultGrace in tests. It has no flag.
 	FindingsGrace time.Duration
 	// Logger may be nil, for the default one.
@@ -61,6 +63,7 @@ func (c *Settings) Register(f *pflag.FlagSet, listen, gossip string) {
 	f.StringSliceVar(&c.Join, "join", nil, "seed addresses (host:port) for joining the cluster; list the coordinators")
 	f.Var(quota.DurationFlag(&c.ShutdownDelay, defaultShutdownDelay), "shutdown-delay", "after SIGTERM, keep serving for this time while health checks fail and callers are asked to reconnect")
 	c.Secrets.Register(f)
+	f.BoolVar(&c.Insecure, "insecure", false, "start without a cluster secret on addresses beyond loopback; anybody who reaches them can read customers and change usage")
 	c.TLS.Register(f)
 	f.StringVar(&c.ClientAuth, "tls-client-auth", "none", "none, optional or required: verify client certificates against --tls-ca; a verified client has role caller")
 	f.StringVar(&c.Auth, "auth", "none", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret")

@@ -99,7 +99,7 @@ func (m *machine) start(command string, env ...string) {
 // startNode starts a region that needs no coordinator.
 func (m *machine) startNode(region, flags string, env ...string) {
 	m.t.Helper()
-	m.start(fmt.Sprintf("weir regional --region %s --redis %s --policies policies.yaml %s", region, m.redis, flags), env...)
+	m.start(fmt.Sprintf("weir regional --region %s --redis %s --policies policies.yaml --insecure %s", region, m.redis, flags), env...)
 }
 
 func (m *machine) url() string { return "http://" + m.Address(8081) }

@@ -1,0 +1,84 @@
+package app_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/dev"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/quota"
+)
+
+// startAndStop runs a coordinator or a node until it is up. Its other addresses are on loopback.
+func startAndStop(t *testing.T, commandLine string) error {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+
+	down := testenv.Address(t)
+	args := strings.Fields(strings.NewReplacer("DOWN", down, "FILE", "dev/dev.yaml").Replace(commandLine))
+	flags := []string{"--listen=127.0.0.1:0", "--gossip=127.0.0.1:0"}
+	var s server
+	if args[0] == "coordinator" {
+		s = &app.CoordinatorConfig{Started: stop}
+		flags = append(flags, "--postgres=postgres://"+down)
+	} else {
+		s = &app.RegionalConfig{Started: stop}
+		flags = append(flags, "--grpc=127.0.0.1:0", "--region=us", "--redis="+miniredis.RunT(t).Addr())
+	}
+
+	set := pflag.NewFlagSet(args[0], pflag.ContinueOnError)
+	s.Register(set)
+	require.NoError(t, set.Parse(append(flags, args[1:]...)))
+	return s.Run(ctx)
+}
+
+func TestAClusterBeyondLoopbackNeedsASecret(t *testing.T) {
+	t.Parallel()
+	for commandLine, refused := range map[string]string{
+		"coordinator --listen=:0 --gossip=:0":                   "--listen, --gossip",
+		"coordinator --listen=[::]:0":                           "--listen",
+		"regional --coordinator=http://DOWN --listen=0.0.0.0:0": "--listen",
+		"regional --coordinator=http://DOWN --grpc=:0":          "--grpc",
+		"regional --policies=FILE --join=DOWN --gossip=:0":      "--gossip",
+
+		"coordinator":                                               "",
+		"coordinator --listen=localhost:0":                          "",
+		"coordinator --listen=:0 --secret=s":                        "",
+		"coordinator --listen=:0 --insecure":                        "",
+		"coordinator --listen=:0 --insecure --secret=s":             "",
+		"regional --coordinator=http://DOWN":                        "",
+		"regional --coordinator=http://DOWN --listen=:0 --secret=s": "",
+		"regional --coordinator=http://DOWN --listen=:0 --insecure": "",
+		"regional --policies=FILE --listen=:0 --grpc=:0":            "",
+	} {
+		t.Run(commandLine, func(t *testing.T) {
+			err := startAndStop(t, commandLine)
+
+			if refused == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, quota.ErrInvalid)
+			assert.Regexp(t, ": "+refused+": other hosts .*--secret-file.*--insecure", err.Error())
+		})
+	}
+}
+
+func TestDevNeedsNoSecretOnAllAddresses(t *testing.T) {
+	port := testenv.Port(t)
+
+	start(t, &dev.Config{Out: io.Discard}, fmt.Sprintf("--port=%d", port), "--bind=0.0.0.0", "--store-deadline=5s")
+
+	eventually(t, port+1, map[string]string{"plan": "free", "apiKey": "first"}, func(a *weirv1.CheckResponse) bool { return len(a.GetDecisions()) > 0 })
+}

@@ -1,0 +1,35 @@
+package member
+
+import (
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Address is where a flag makes a process listen.
+type Address struct{ Flag, Value string }
+
+// RequireSecret refuses a member of a cluster that other hosts can reach, unless it has a secret or Insecure is set.
+// further has the addresses of any listeners besides Listen and Gossip.
+func (c *Settings) RequireSecret(p Protection, further ...Address) error {
+	if c.Insecure || p.Secrets.Primary() != "" {
+		return nil
+	}
+
+	var exposed []string
+	for _, a := range append([]Address{{"--listen", c.Listen}, {"--gossip", c.Gossip}}, further...) {
+		// The listener reports an address that does not resolve.
+		if resolved, err := net.ResolveTCPAddr("tcp", a.Value); err == nil && !resolved.IP.IsLoopback() {
+			exposed = append(exposed, a.Flag)
+		}
+	}
+	if len(exposed) == 0 {
+		return nil
+	}
+
+	return fmt.Errorf("%w: %s: other hosts can connect, and without a cluster secret they could read customers and change usage; "+
+		"give all nodes and coordinators the same --secret-file, or listen on 127.0.0.1; "+
+		"if the cluster already runs without a secret, set --insecure, since adding one splits it", quota.ErrInvalid, strings.Join(exposed, ", "))
+}
