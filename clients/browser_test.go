@@ -42,7 +42,7 @@ func oneMachine(t *testing.T, names ...string) (node string) {
 	require.NoError(t, err)
 	node = testenv.Address(t)
 	serve, err := group.Start(harness.Program{Name: "weir", Dir: group.Dir, Args: []string{
-		weir, "serve", "--postgres", postgres.URL, "--redis", testenv.Redis(t).Addr, "--store-deadline", "5s",
+		weir, "serve", "--postgres", postgres.URL, "--redis", testenv.Redis(t).Addr, "--store-deadline", "5s", "--snapshot", "snapshot.json",
 		"--listen", node, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t),
 		"--coordinator-listen", coordinator, "--coordinator-gossip", testenv.Address(t),
 	}})

@@ -36,6 +36,8 @@ type SingleConfig struct {
 	node        RegionalConfig
 	coordinator CoordinatorConfig
 	bind        string
+	// snapshotFlag tells an empty value from none.
+	snapshotFlag *pflag.Flag
 }
 
 // Register adds the flags of a node, and those that only a coordinator has.
@@ -46,12 +48,14 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	node.Lookup("join").Usage = "gossip addresses (host:port) of further coordinators"
 	node.Lookup("coordinator").Usage = "URLs of further coordinators, to which the node fails over"
 	node.Lookup("secret").Usage += " (default: made at the first start, and kept beside --snapshot or in the user's configuration directory)"
+	c.snapshotFlag = node.Lookup("snapshot")
+	c.snapshotFlag.Usage += `; "" keeps none (default: a file for this database in the user's configuration directory)`
 	for _, name := range []string{"shutdown-delay", "shutdown-grace"} { // one machine has no other node or coordinator to wait for
 		node.Lookup(name).DefValue = "0"
 	}
 	c.node.ShutdownDelay, c.node.ShutdownGrace = 0, 0
 	node.VisitAll(func(flag *pflag.Flag) {
-		if flag.Name != "policies" {
+		if flag.Name != "policies" && flag.Name != "insecure" {
 			f.AddFlag(flag)
 		}
 	})
@@ -143,6 +147,12 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
+	release, err := c.useDefaultSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	before := follow.ReadSnapshot(c.node.Snapshot)
 	c.coordinator.nodeInstallation = before.Installation
 

@@ -16,7 +16,8 @@ import (
 // because weir serve starts from its snapshot while the database is down.
 type ownSecret struct {
 	// value is new, and is used only if no earlier start has kept a secret.
-	value    string
+	value string
+	// snapshot is the flag's value. The default snapshot does not move the secret.
 	snapshot string
 }
 
@@ -57,11 +58,11 @@ func (c *SingleConfig) keepSecret(s *ownSecret) error {
 func (s *ownSecret) keep() (file string, err error) {
 	file = s.snapshot + ".secret"
 	if s.snapshot == "" {
-		dir, err := os.UserConfigDir()
+		dir, err := stateFolder()
 		if err != nil {
 			return "", err
 		}
-		file = filepath.Join(dir, "weir", "cluster.secret")
+		file = filepath.Join(dir, "cluster.secret")
 	}
 	if _, err := os.Lstat(file); err == nil {
 		return file, nil
