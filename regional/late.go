@@ -93,16 +93,11 @@ type lateCalls struct {
 func (lc *lateCalls) follow(k *check, result outcome) {
 	for _, charges := range [...][]*charge{k.enforced, k.shadows, k.line, k.tickets} {
 		for _, c := range charges {
-			if c.quota.unanswered && k.failedClosed() {
-				c.openGap(lc.records)
-			}
-
 			switch {
 			case len(c.late) == 0:
 			case c.entry.Quota != nil && result != repeated:
 				copied := *c
-				failedClosed := k.failedClosed()
-				lc.work.Go(func() { lc.correctQuota(&copied, result, failedClosed) })
+				lc.work.Go(func() { lc.correctQuota(&copied, result) })
 			case result == rejected, c.passedBy:
 				copied := *c
 				lc.work.Go(func() {
@@ -164,7 +159,7 @@ func (lc *lateCalls) undo(c *charge) {
 	}
 }
 
-func (lc *lateCalls) correctQuota(c *charge, result outcome, failedClosed bool) {
+func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 	reliedOnLast := result == admitted && c.state == charged && c.source == ByFailure && c.awaitsLateReply()
 	for i, call := range c.late {
 		known, taken, repeat := lc.await(c, call)
@@ -173,9 +168,7 @@ func (lc *lateCalls) correctQuota(c *charge, result outcome, failedClosed bool) 
 		case call.cost == 0:
 		case !known:
 			lc.metrics.UnknownOutcomes.Inc()
-			if failedClosed || c.quota.summed > 0 {
-				c.openGap(lc.records)
-			}
+			c.doubtSum(lc.records)
 		case taken && !relied:
 			lc.records.Desk.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:

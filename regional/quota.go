@@ -44,8 +44,6 @@ type quotaProgress struct {
 	leased *leases.Taken
 	summed int64
 
-	// unanswered says that the store may have taken the cost, and that no late reply will tell.
-	unanswered bool
 	// noRoom says that no retry will pass, so an overflow quota takes the cost.
 	noRoom bool
 	// deniedBelow is set when the quota counts as used up, which it does while less than this is left.
@@ -229,16 +227,11 @@ func (c *charge) missedStore() bool {
 	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
 }
 
-// openGap is for a charge whose outcome stays unknown, if it is the sum of a lease, which can stand
-// for thousands of checks, or if its check failed closed. Any other check was decided as the store
-// would probably have, so a failover does not hold up invoices for it.
-func (c *charge) openGap(keeper *records.Keeper) {
-	keeper.Copies.Ledger.NoteLoss(report.RedisError, c.entry.Quota.Account.At)
-}
-
-// failedClosed reports whether a check was denied because a closed policy lacked its store's answer.
-func (k *check) failedClosed() bool {
-	return slices.ContainsFunc(k.enforced, func(c *charge) bool {
-		return c.state == denied && c.source == ByFailure && c.onFailure == quota.Closed && c.failure != nil
-	})
+// doubtSum opens a gap if a charge whose outcome stays unknown is the sum of a leased quota,
+// which can stand for thousands of checks. A single check opens none, or each failover would hold
+// up all invoices.
+func (c *charge) doubtSum(keeper *records.Keeper) {
+	if c.quota.summed > 0 {
+		keeper.Copies.Ledger.NoteLoss(report.RedisError, c.entry.Quota.Account.At)
+	}
 }

@@ -35,10 +35,7 @@ func (qs *quotaStages) interpretFailure(c *charge) {
 	if c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) && !c.awaitsLateReply() {
 		qs.metrics.UnknownOutcomes.Inc()
 		store.NoteFailure(*account, c.failure)
-		c.quota.unanswered = true
-		if c.quota.summed > 0 {
-			c.openGap(qs.records)
-		}
+		c.doubtSum(qs.records)
 	}
 }
 

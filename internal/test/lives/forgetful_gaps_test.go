@@ -253,21 +253,21 @@ func TestAChangeThatRedisRejectsIsOneGap(t *testing.T) {
 	}
 }
 
-func TestALostReplyIsAGapIfItsCheckFailedClosed(t *testing.T) {
+func TestALostReplyToOneCheckIsNoGap(t *testing.T) {
 	never := &take.LateError{Err: quota.ErrUnavailable, Await: func(context.Context) ([]quota.Result, error) {
 		time.Sleep(11 * time.Second)
 		return nil, quota.ErrUnavailable
 	}}
 	closed := map[string]string{"prepaid": "acme"}
 	for name, c := range map[string]struct {
-		attributes   map[string]string
-		fault        rejection
-		allowed, gap bool
+		attributes map[string]string
+		fault      rejection
+		allowed    bool
 	}{
-		"the connection breaks": {attributes: closed, fault: rejection{"us", "reply", quota.ErrUnavailable}, gap: true},
-		"no reply comes":        {attributes: closed, fault: rejection{"us", "reply", never}, gap: true},
+		"the connection breaks": {attributes: closed, fault: rejection{"us", "reply", quota.ErrUnavailable}},
+		"no reply comes":        {attributes: closed, fault: rejection{"us", "reply", never}},
 		"beside a closed rate limit": {
-			attributes: map[string]string{"k": "acme", "strict": "acme"}, fault: rejection{"us", "reply", never}, gap: true,
+			attributes: map[string]string{"k": "acme", "strict": "acme"}, fault: rejection{"us", "reply", never},
 		},
 		"the call is never sent": {attributes: closed, fault: rejection{"us", "take", fmt.Errorf("%w: %w", quota.ErrUnavailable, quota.ErrNotApplied)}},
 		"an open quota":          {attributes: map[string]string{"k": "acme"}, fault: rejection{"us", "reply", never}, allowed: true},
@@ -281,12 +281,7 @@ func TestALostReplyIsAGapIfItsCheckFailedClosed(t *testing.T) {
 				require.Equal(l.t, c.allowed, answer.Allowed)
 
 				l.idle(2 * scanTime)
-				if !c.gap {
-					require.Empty(l.t, l.gaps())
-					return
-				}
-				require.Len(l.t, l.gaps(), 1)
-				require.Equal(l.t, []string{string(report.RedisError)}, l.gaps()[0].Causes)
+				require.Empty(l.t, l.gaps())
 			})
 		})
 	}
