@@ -120,15 +120,19 @@ func (p *Partitions) keepsFailing(t trouble) bool {
 	return !p.hasHealed(t) && (repeats || span >= p.lasting)
 }
 
-// Check returns the check of a node with these policies.
-func (p *Partitions) Check(index func() *quota.Index) Check {
+// Check returns the check of a node with these policies. It forgets the regions that are drained or
+// removed, since they hold no part of a limit.
+func (p *Partitions) Check(index func() *quota.Index, regions func() quota.RegionList) Check {
 	return func(context.Context) (all Findings) {
 		if !sharesALimit(index()) {
 			return nil
 		}
 
+		listed := regions()
+
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		maps.DeleteFunc(p.links, func(region string, _ *link) bool { return listed[region].Retired() })
 		for _, region := range slices.Sorted(maps.Keys(p.links)) {
 			if t := p.links[region].trouble; p.keepsFailing(t) {
 				all = append(all, t.finding(region)...)

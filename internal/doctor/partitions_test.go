@@ -28,6 +28,8 @@ type partition struct {
 	fails    func(second int) bool
 	with     error
 	policies string
+	// removed is the region that an admin removes after 200 s.
+	removed string
 }
 
 func always(int) bool { return true }
@@ -51,7 +53,14 @@ func (p partition) play(t *testing.T) (found []doctor.Findings) {
 		var members []regional.Member
 		partitions := doctor.NewPartitions(func() *regional.View { return regional.NewView(members) }, doctor.DefaultGrace)
 		w := doctor.NewWatch("us/n1", doctor.DefaultGrace, nil)
-		w.AtOnce(partitions.Check(func() *quota.Index { return index }))
+		start := time.Now()
+		regions := func() quota.RegionList {
+			if time.Since(start) < 200*time.Second {
+				return nil
+			}
+			return quota.RegionList{p.removed: quota.RegionRemoved}
+		}
+		w.AtOnce(partitions.Check(func() *quota.Index { return index }, regions))
 		go w.Run(t.Context())
 
 		for second := range 600 {
@@ -128,6 +137,15 @@ func TestAHealedPartitionIsResolved(t *testing.T) {
 	found := partition{fails: between(0, 200), with: errRefused}.play(t)
 	assert.Len(t, found[200], 1)
 	assert.Empty(t, found[310])
+}
+
+func TestRemovingALostRegionEndsItsPartition(t *testing.T) {
+	found := partition{fails: between(0, 200), with: errLeft, removed: "eu"}.play(t)
+	assert.Len(t, found[195], 1)
+	assert.Empty(t, found[201])
+
+	found = partition{fails: between(0, 200), with: errLeft, removed: "ap"}.play(t)
+	assert.Len(t, found[201], 1, "eu is still in use")
 }
 
 type probes map[string]string

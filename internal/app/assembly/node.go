@@ -129,7 +129,7 @@ func (n *Node) buildServices(listeners []net.Addr) {
 	}
 	n.watch = n.config.newWatch(n.gossip, n.store, n.follower, client, n.protection, n.metrics)
 	n.watch.AtOnce(doctor.RefusedTokens(n.Guard.Refusals.Lasting))
-	n.watch.AtOnce(n.peers.partitions.Check(n.limiter.Index))
+	n.watch.AtOnce(n.peers.partitions.Check(n.limiter.Index, n.limiter.Regions))
 	n.route(names, client, listeners)
 }
 
