@@ -102,9 +102,11 @@ var Watched = []Description{
 		Warning: "One of the [snapshot's files](operations.md#snapshots) cannot be written, or the snapshot is damaged.",
 	},
 	{
-		Name:    "token-expiry",
-		Warning: "A token that was made for over 14 days expires within 14 days, and is in the last quarter of its life.",
-		Notice:  "Such a token expires within 14 days, but is not yet in that quarter. Or a `caller` token with a shorter life is in its last quarter.",
+		Name: "token-expiry",
+		Warning: "A token is in the last quarter of its life, and expires within 14 days. One that was made for 14 days or less counts only " +
+			"if its role is `caller`, and no newer `caller` token outlasts it.",
+		Notice: "A token that was made for over 14 days expires within 14 days, but is not yet in that quarter. " +
+			"Or a `caller` token with a shorter life is in that quarter, and a newer one outlasts it.",
 	},
 	{
 		Name:    "token-refused",

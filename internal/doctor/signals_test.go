@@ -113,7 +113,7 @@ func TestATokenIsJudgedByItsLifetime(t *testing.T) {
 		want           string
 	}{
 		"a new one for a week":     {policystore.Caller, 7 * day, 7 * day, "^$"},
-		"the last day of a week":   {policystore.Caller, 7 * day, day, "^NOTICE token-expiry"},
+		"the last day of a week":   {policystore.Caller, 7 * day, day, "^WARNING token-expiry"},
 		"a guest's last hour":      {policystore.Viewer, 7 * day, time.Hour, "^$"},
 		"two thirds of a month":    {policystore.Caller, 30 * day, 10 * day, "^NOTICE token-expiry"},
 		"the last week of a month": {policystore.Caller, 30 * day, 7 * day, "^WARNING token-expiry"},
@@ -126,6 +126,28 @@ func TestATokenIsJudgedByItsLifetime(t *testing.T) {
 				return []policystore.Token{{Name: "app", Role: c.role, Created: expires.Add(-c.lifetime), Expires: expires}}, nil
 			})
 			assert.Regexp(t, c.want, problems(t, check(t.Context())))
+		})
+	}
+}
+
+func TestAWeeksTokenWarnsInItsLastHourUnlessItHasASuccessor(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	now := time.Now()
+	ending := policystore.Token{Name: "app", Role: policystore.Caller, Created: now.Add(time.Hour - week), Expires: now.Add(time.Hour)}
+
+	for name, c := range map[string]struct {
+		other policystore.Token
+		want  string
+	}{
+		"a newer one":            {policystore.Token{Role: policystore.Caller, Created: now, Expires: now.Add(week)}, "NOTICE"},
+		"a newer one for ever":   {policystore.Token{Role: policystore.Caller, Created: now}, "NOTICE"},
+		"one of another role":    {policystore.Token{Role: policystore.Admin, Created: now}, "WARNING"},
+		"an older one":           {policystore.Token{Role: policystore.Caller, Created: now.Add(-2 * week)}, "WARNING"},
+		"a newer one that ended": {policystore.Token{Role: policystore.Caller, Created: now.Add(-time.Hour), Expires: now.Add(-time.Minute)}, "WARNING"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			check := doctor.ExpiringTokens(func(context.Context) ([]policystore.Token, error) { return []policystore.Token{ending, c.other}, nil })
+			assert.Regexp(t, "^"+c.want+` token-expiry .*"app".*$`, problems(t, check(t.Context())))
 		})
 	}
 }

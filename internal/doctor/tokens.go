@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -51,7 +52,7 @@ func ExpiringTokens(list func(context.Context) ([]policystore.Token, error)) Che
 		tokens, err := list(ctx)
 		for _, t := range tokens {
 			if !t.Expires.IsZero() && !t.Expired() && time.Until(t.Expires) < renewBefore {
-				all = append(all, expiringToken(t).concerning(t.Name)...)
+				all = append(all, expiringToken(t, tokens).concerning(t.Name)...)
 			}
 		}
 		return all, err
@@ -60,20 +61,29 @@ func ExpiringTokens(list func(context.Context) ([]policystore.Token, error)) Che
 
 // expiringToken judges a token by its lifetime, since one that is made for days is meant to end.
 // Automatic renewals often come after two thirds of it.
-func expiringToken(t policystore.Token) (f Findings) {
+func expiringToken(t policystore.Token, all []policystore.Token) (f Findings) {
 	remedy := "run weir token create NEW_NAME --role " + t.Role + ", give the new token to this one's users, and then run weir token revoke OLD_NAME"
 	message := fmt.Sprintf("the %s token %q expires at %s", t.Role, t.Name, moment(t.Expires))
 
 	lifetime := t.Expires.Sub(t.Created)
 	longLived := lifetime > renewBefore
 	inLastQuarter := time.Until(t.Expires) < lifetime/4
+	callerIsEnding := inLastQuarter && t.Role == policystore.Caller
 	switch {
-	case longLived && inLastQuarter:
+	case longLived && inLastQuarter, callerIsEnding && !hasSuccessor(t, all):
 		f.warn("token-expiry", message, remedy)
-	case longLived, inLastQuarter && t.Role == policystore.Caller:
+	case longLived, callerIsEnding:
 		f.notice("token-expiry", message, remedy)
 	default:
 		f.pass("token-expiry", message)
 	}
 	return f
+}
+
+// hasSuccessor reports whether a newer token of the same role outlasts t.
+func hasSuccessor(t policystore.Token, all []policystore.Token) bool {
+	return slices.ContainsFunc(all, func(other policystore.Token) bool {
+		outlasts := other.Expires.IsZero() || other.Expires.After(t.Expires)
+		return other.Role == t.Role && other.Created.After(t.Created) && outlasts
+	})
 }
