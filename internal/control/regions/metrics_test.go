@@ -47,9 +47,10 @@ func TestMetricsLeaveOutIdlePoliciesAndOldDemand(t *testing.T) {
 		require.NoError(t, err)
 		_, err = topology.Store.Apply(t.Context(), policystore.Change{Policies: policies})
 		require.NoError(t, err)
-		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "eu", Name: "eu/n"}, map[string]float64{"busy": 5, "idle": 0}))
+		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "eu", Name: "eu/n"}, map[string]float64{"busy": 5}))
 		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "us", Name: "us/n"}, nil))
-		go topology.Rebalance(t.Context(), time.Minute)
+		running, stop := context.WithCancel(t.Context())
+		go topology.Rebalance(running, time.Minute)
 
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(topology)
@@ -72,5 +73,16 @@ func TestMetricsLeaveOutIdlePoliciesAndOldDemand(t *testing.T) {
 
 		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "eu", Name: "eu/n"}, nil))
 		assert.Equal(t, []int{2, 2}, seriesLater(), "an alert can see that it has gone quiet")
+
+		stop()
+		registry.Unregister(topology)
+		restarted := &Topology{Store: topology.Store, Shares: shares, Fleet: topology.Fleet}
+		registry.MustRegister(restarted)
+		for _, region := range []string{"eu", "us"} {
+			require.NoError(t, restarted.Report(t.Context(), coordinator.Node{Region: region, Name: region + "/n"}, nil))
+		}
+		go restarted.Rebalance(t.Context(), time.Minute)
+		assert.Equal(t, []int{2, 2}, seriesLater(), "also after a restart")
+		assert.Equal(t, map[string]map[string]float64{"busy": {"eu": 0, "us": 0}}, restarted.LastState().Demand(restarted.Fleet.Living()))
 	})
 }

@@ -9,7 +9,6 @@ package regions
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -72,7 +71,12 @@ func (t *Topology) Report(ctx context.Context, node coordinator.Node, demand map
 			return fmt.Errorf("%w: demand of %q is %v: it must be from 0 to 1e15 tokens per second", quota.ErrInvalid, policy, rate)
 		}
 	}
-	if err := t.Shares.Report(ctx, node, demand); err != nil {
+
+	last, err := t.lastReading(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.Shares.Report(ctx, node, last.withQuietPolicies(demand)); err != nil {
 		return err
 	}
 	return t.Store.RegisterRegion(ctx, node.Region, node.Name)
@@ -93,60 +97,9 @@ func (t *Topology) ReportFirst(ctx context.Context, node coordinator.Node, deman
 
 // Rebalance moves the shares towards the demand of each interval, until ctx ends.
 func (t *Topology) Rebalance(ctx context.Context, interval time.Duration) {
-	c := coordinator.New(observed{t.Shares, &t.rebalanced}, t.Store, t.Fleet.Living, interval)
+	c := coordinator.New(observed{t.Shares, t}, t.Store, t.Fleet.Living, interval)
 	c.SharesAreStored = func() bool { return t.Fleet.Require(wire.FeatureStoredShares) == nil }
 	c.AskNodes = t.Fleet.AskShares
 	t.rebalancer.Store(c)
 	_ = c.Run(ctx) // returns the error of ctx
-}
-
-// LastState returns the shares and reports as the last rebalance read them. It needs no query.
-func (t *Topology) LastState() coordinator.State {
-	if last := t.rebalanced.Load(); last != nil {
-		return last.state
-	}
-	return coordinator.State{}
-}
-
-// reading is the state that a rebalance has read. It is outdated once a later one could not read.
-type reading struct {
-	state    coordinator.State
-	outdated bool
-	// hadDemand holds the policies with demand in this reading or an earlier one.
-	hadDemand map[string]bool
-}
-
-func newReading(state coordinator.State, before *reading) *reading {
-	hadDemand := map[string]bool{}
-	if before != nil {
-		maps.Copy(hadDemand, before.hadDemand)
-	}
-
-	for _, report := range state.Reports {
-		for policy, tokens := range report.Demand {
-			if tokens > 0 {
-				hadDemand[policy] = true
-			}
-		}
-	}
-	return &reading{state: state, hadDemand: hadDemand}
-}
-
-// observed keeps the state that each update reads.
-type observed struct {
-	coordinator.Store
-	last *atomic.Pointer[reading]
-}
-
-func (o observed) Update(ctx context.Context, change func(coordinator.State) (coordinator.Changes, error)) error {
-	before := o.last.Load()
-	err := o.Store.Update(ctx, func(s coordinator.State) (coordinator.Changes, error) {
-		o.last.Store(newReading(s, before))
-		return change(s)
-	})
-
-	if err != nil && before != nil {
-		o.last.CompareAndSwap(before, &reading{state: before.state, outdated: true, hadDemand: before.hadDemand})
-	}
-	return err
 }
