@@ -45,6 +45,9 @@ func (c *cli) importCustomers() *cobra.Command {
 		if err := c.describeInstallation(short, &options); err != nil {
 			return err
 		}
+		options.Directory = func(after string) (directory.Found, error) {
+			return c.customerPage(cmd.Context(), &weirv1.ListCustomersRequest{PageSize: paging.Max, PageToken: after})
+		}
 		s, err := c.readSheet(args[0], options)
 		if err != nil {
 			return err
@@ -112,7 +115,8 @@ Values
   apiKey also takes an API key hash. A key that is masked, or unlike the others, is skipped
   with a warning. The API sees only hashes, so it stores such keys and warns of common ones.
   apiKeyEnds is a time, or a date at 00:00 UTC: 2027-03-04, 2027/03/04, 4 Mar 2027 or 4.3.2027.
-  billingYearStart is such a date, or 03-15. Spreadsheets can misread a date without its year.
+  billingYearStart is such a date, or 03-15. Spreadsheets can misread a date without its year,
+  and --date-order dmy refuses one that has two readings, such as 01-07.
   The form 3/4/2027 needs a date such as 25/12/2027 in its column, or --date-order.
   "-" and "N/A" are empty in apiKey and apiKeyEnds, text in an attribute, and an error in billingDay.
   The id 10,042 is read as 10042. Ids and keys stored as numbers above 15 digits are refused.

@@ -24,12 +24,39 @@ type billingYears struct {
 
 // startsBillingYears reports whether a column that is named like that field holds it.
 // Up to 0.9.0, such a column was an attribute.
-func (s *Sheet) startsBillingYears(h *header, c *Column) bool {
-	exportedAttribute := s.isExport && c.Name != directory.FieldBillingYearStart
-	if !c.chosen && (exportedAttribute || s.options.uses(c.Name)) {
-		return false
+func (s *Sheet) startsBillingYears(h *header, c *Column) (bool, error) {
+	switch {
+	case !h.holdsDates(c), !c.chosen && s.options.uses(c.Name):
+		return false, nil
+	case s.isExport && !c.chosen && c.Name != directory.FieldBillingYearStart:
+		return s.wasAddedToExport(h, c)
 	}
+	return true, nil
+}
 
+// wasAddedToExport reports whether the directory has the file's first customer, but no attribute that
+// the column could have come from. An export of another directory gives no such proof.
+func (s *Sheet) wasAddedToExport(h *header, c *Column) (isSource bool, _ error) {
+	first, err := h.body().next()
+	if err != nil || len(first) <= idColumn || s.options.Directory == nil {
+		return false, nil //nolint:nilerr // a later pass reports a damaged file
+	}
+	id := first[idColumn]
+
+	for customer, err := range all(s.options.Directory) {
+		if err != nil {
+			return false, err
+		}
+		if _, exported := customer.Attributes[c.Name]; exported {
+			return false, nil
+		}
+		isSource = isSource || customer.ID == id
+	}
+	return isSource, nil
+}
+
+// holdsDates reports whether a column is empty, or has a date.
+func (h *header) holdsDates(c *Column) bool {
 	isEmpty := true
 	for t := h.body(); ; {
 		cells, err := t.next()
@@ -80,6 +107,7 @@ func (s *Sheet) readBillingYear(t table, c *Column, text string) string {
 		return stored.Format(time.DateOnly)
 	}
 	if anniversary.Valid(text) {
+		s.refuseTwoReadings(t.row(), c, text)
 		return text
 	}
 
@@ -92,6 +120,19 @@ func (s *Sheet) readBillingYear(t table, c *Column, text string) string {
 	}
 	s.warnOfSwap(t.row(), c, date)
 	return written
+}
+
+// refuseTwoReadings is for 01-07 with --date-order dmy. That is 7 January if Weir wrote the cell,
+// and 1 July if the user did.
+func (s *Sheet) refuseTwoReadings(row int, c *Column, text string) {
+	dayFirst, err := time.Parse("02-01", text)
+	if err != nil || s.options.DateOrder != DayFirst || dayFirst.Day() == int(dayFirst.Month()) {
+		return
+	}
+
+	month, day := anniversary.MonthAndDay(text)
+	s.refuse(row, c, fmt.Sprintf("%s is %d %s in Weir's form, but %s by --date-order dmy; write a whole date, such as 2027-%s",
+		text, day, month, dayFirst.Format("2 January"), dayFirst.Format("01-02")))
 }
 
 // warnOfMonthAndYear is for what Excel makes of 03-15 where the day comes first: 1 March 2015.

@@ -75,9 +75,17 @@ func (s *Sheet) nameColumns(h *header) (err error) {
 			}
 		}
 
-		switch field, isField := directory.FieldNamed(c.Name); {
-		case field == directory.FieldBillingYearStart && !s.startsBillingYears(h, c):
-			c.likeField = true
+		field, isField := directory.FieldNamed(c.Name)
+		if field == directory.FieldBillingYearStart {
+			isField, err = s.startsBillingYears(h, c)
+			if err != nil {
+				return err
+			}
+			c.likeField = !isField
+		}
+
+		switch {
+		case c.likeField:
 			s.Warnings = append(s.Warnings, fmt.Sprintf("column %s is an attribute, which starts no billing year; "+
 				"for that, write dates such as 03-15, and add --column @%[1]s=%s", letters(c.Number), field))
 		case isField:

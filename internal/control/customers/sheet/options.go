@@ -24,6 +24,8 @@ type Options struct {
 	Used []string
 	// IsRegion reports whether Weir has a region. When it is nil, a column Region is taken for the home region.
 	IsRegion func(name string) bool
+	// Directory returns a page of all customers, as for Export. It may be nil.
+	Directory func(after string) (directory.Found, error)
 }
 
 // Mapping gives a column its meaning.
