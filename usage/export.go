@@ -50,8 +50,8 @@ func (l *Ledger) Export(ctx context.Context, w io.Writer, f Filter, format Forma
 	return err
 }
 
-// ExportFile writes each selected entry once, by period label, meter and customer. It reads a page
-// at a time, so a slow reader holds no database connection.
+// ExportFile writes each selected entry once, by period label, meter and customer. A period's label
+// also selects its bridge. It reads a page at a time, so a slow reader holds no database connection.
 // The warnings say why usage or overage may be missing.
 func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (warnings []string, err error) {
 	if err := l.checkFilter(ctx, r.Filter); err != nil {
@@ -74,7 +74,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 		file = newCSVWriter(w, r)
 	}
 	now := time.Now()
-	err = l.walkSorted(ctx, r.Filter, func(entries []Entry) error {
+	write := func(entries []Entry) error {
 		names, err := r.namesOf(ctx, entries)
 		if err != nil {
 			return err
@@ -97,11 +97,23 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			}
 		}
 		return nil
-	})
-	if err != nil {
-		return nil, err
+	}
+
+	for _, f := range r.withBridge() {
+		if err := l.walkSorted(ctx, f, write); err != nil {
+			return nil, err
+		}
 	}
 	return append(doubts.Warnings(), reading.Warnings()...), file.close()
+}
+
+// withBridge returns a filter for each label that an export takes.
+func (f Filter) withBridge() (filters []Filter) {
+	for _, label := range bill.WithBridge(f.Period) {
+		f.Period = label
+		filters = append(filters, f)
+	}
+	return filters
 }
 
 // billsOf finds the marks and causes of a review only for the format that prints them.

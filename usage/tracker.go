@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/report"
@@ -51,5 +52,8 @@ func (l *Ledger) pruneBacklogs(ctx context.Context, now time.Time) error {
 
 func (f Filter) selection() gaps.Selection {
 	f.Customer = nil
-	return gaps.Selection{Period: f.Period, EndsFrom: f.EndsFrom, EndsBefore: f.EndsBefore, Matches: f.matches}
+	matches := func(a quota.Account) bool {
+		return slices.ContainsFunc(f.withBridge(), func(one Filter) bool { return one.matches(a) })
+	}
+	return gaps.Selection{Period: f.Period, EndsFrom: f.EndsFrom, EndsBefore: f.EndsBefore, Matches: matches}
 }

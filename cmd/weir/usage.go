@@ -215,7 +215,7 @@ func (c *cli) usageExport() *cobra.Command {
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
 	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
-	f.StringVar(&r.Period, "period", "", "export only this period, for example month:2026-12")
+	f.StringVar(&r.Period, "period", "", "export only this period and its bridge, for example month:2026-12")
 	f.StringVar(&untilFile, "complete-until-file", "", "write the time up to which the export is complete to this file; a terminal shows it anyway")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
 	f.TimeVar(&before, "ends-before", time.Time{}, layouts, "export periods that end before this date (UTC) or RFC 3339 time")

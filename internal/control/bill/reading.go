@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -74,11 +76,21 @@ func (b *Book) read(ctx context.Context, proposed []quota.Policy) (*Reading, err
 func (g *Reading) Add(ctx context.Context, rows []*Row) ([]*Verdict, error) {
 	verdicts, err := g.judgeAmounts(ctx, rows)
 	for _, v := range verdicts {
-		if v.warns() {
+		switch {
+		case !v.warns():
+		case slices.ContainsFunc(v.Account.Customer, isUnprintable):
+			g.warnings.unlisted++
+		default:
 			g.warnings.add(v.mistakeWarning())
 		}
 	}
 	return verdicts, err
+}
+
+// isUnprintable reports whether a value would not stand verbatim on one line of a terminal. Invoice
+// jobs stop at a warning whose row they cannot find, so such a row is only counted.
+func isUnprintable(value string) bool {
+	return strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsGraphic(r) })
 }
 
 // Source names the policy, override or command behind the included amount of an added row.

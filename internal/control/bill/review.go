@@ -24,7 +24,7 @@ func (v *Review) add(ctx context.Context, g *Reading, verdicts []*Verdict) error
 	return g.Explain(ctx, listed)
 }
 
-// Review finds the rows to review of a meter and a period, each of which may be empty for all.
+// Review finds the rows to review of a meter and of a period with its bridge. Each may be empty for all.
 // With an error, it returns those that it has found.
 func (b *Book) Review(ctx context.Context, meter, period string) (v Review, err error) {
 	s := Selection{Meter: meter, Period: period}
@@ -44,8 +44,12 @@ func (b *Book) Review(ctx context.Context, meter, period string) (v Review, err 
 		return v.add(ctx, g, verdicts)
 	}
 	if period != "" {
-		err = b.ledger.Walk(ctx, s, visit)
-		return v, err
+		for _, label := range WithBridge(period) {
+			if err := b.ledger.Walk(ctx, Selection{Meter: meter, Period: label}, visit); err != nil {
+				return v, err
+			}
+		}
+		return v, nil
 	}
 
 	// The periods that are next to be invoiced come first, in case the time or the list runs out.
