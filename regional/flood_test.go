@@ -370,7 +370,7 @@ func TestFloodsWithResetsRefundsAndRepeatsAgreeWithACount(t *testing.T) {
 				node := "a" + strconv.Itoa(1+random.IntN(2))
 				switch step := random.IntN(150); {
 				case step == 0 && refills:
-					_, err := w.node(node).Reset(t.Context(), theKey)
+					_, err := w.node(node).ResetPolicies(t.Context(), theKey, []string{"p"})
 					require.NoError(t, err)
 					left = 20
 				case step == 1 && left < 20:

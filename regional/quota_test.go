@@ -144,7 +144,7 @@ func TestCorrectionsOfAQuota(t *testing.T) {
 		assert.InDelta(t, -30, w.adjust(t, "b", regional.Adjustment{Extra: -50, Refund: true})[0].Extra, 0, "clamped to the usage")
 		w.adjust(t, "c", regional.Adjustment{Extra: 120})
 		assert.Zero(t, w.passing(t, 3, w.names...))
-		_, err := w.any("b").Reset(t.Context(), customer)
+		_, err := w.any("b").ResetPolicies(t.Context(), customer, []string{"p"})
 		require.NoError(t, err)
 		assert.Equal(t, 100, w.passing(t, 110, "a"))
 

@@ -7,22 +7,28 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/flood"
+	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adjust"
 )
 
-// Reset fills all limits of a request in all regions, and returns the ids of their policies.
+// Reset fills a subject's own rate limits and slots in all regions, and returns the ids of their
+// policies. Quotas, and limits that others share, need ResetPolicies.
 // It waits 100 ms within the caller's deadline, after which no node denies from its memory.
 func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (policies []string, err error) {
-	charges, err := l.planner.planMatching(attributes, "", time.Now())
+	now := time.Now()
+	charges, err := l.planner.planMatching(attributes, "", now)
 	if err != nil {
 		return nil, err
 	}
-	return l.reset(ctx, charges)
+
+	own := subject.NewReset(l.Index().Set(), attributes, l.Customers.Resolve(attributes, now))
+	return l.reset(ctx, slices.DeleteFunc(charges, func(c *charge) bool { return !own.Reaches(c.Policy) }))
 }
 
-// ResetPolicies is Reset for the given policies only. The attributes must hold their keys,
-// and need not meet their conditions. An unlimited key has nothing to reset and is left out.
+// ResetPolicies is Reset for the given policies, also quotas and shared limits. The attributes must hold
+// their keys, and need not meet their conditions.
+// An unlimited key has nothing to reset and is left out.
 func (l *Limiter) ResetPolicies(ctx context.Context, attributes map[string]string, ids []string) (policies []string, err error) {
 	k, err := l.planPolicies(attributes, ids)
 	if err != nil {

@@ -83,7 +83,7 @@ func (l *trial) step(r *rand.Rand, resets bool) {
 	var err error
 	switch {
 	case operation == "reset" && resets:
-		_, err = node.Reset(ctx, of)
+		_, err = node.ResetPolicies(ctx, of, []string{"all", "p"})
 		for _, earlier := range l.calls { // a shadow does not take a lost slot again
 			earlier.ended = true
 		}

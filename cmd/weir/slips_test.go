@@ -60,8 +60,6 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 	for _, c := range []struct{ command, input, want string }{
 		{"reset user=anne job=a", "", "no usage to reset"},
 		{"reset user=ann --policy own", "", ""},
-		{"reset user=ann job=b", "", "pool was reset for everybody"},
-		{"reset user=ann job=c", "", "billed is a quota"},
 
 		{try, edited("match: { user: bob },", ""), "slow: no longer selects by user, so it applies to everybody;"},
 		{try, edited("bob", `"*"`), "no longer selects by user"},

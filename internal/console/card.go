@@ -24,6 +24,8 @@ type card struct {
 	Conditional bool
 	// Excluded says that the policy's conditions rule out this customer of the directory.
 	Excluded bool
+	// Own says that the policy is a rate limit of this subject alone, so that its reset is harmless.
+	Own bool
 	// Lacks names a key attribute that was not given.
 	Lacks string
 	// Decision is nil for an unlimited key, and when no node answered.

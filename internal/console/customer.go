@@ -158,6 +158,11 @@ func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, poli
 		}
 	}
 	joinOverflows(cards)
+
+	reset := subjects.NewReset(policies.Set, s.sent, s.matched)
+	for _, k := range cards {
+		k.Own = reset.Reaches(k.Policy)
+	}
 	return cards
 }
 

@@ -612,7 +612,7 @@ type ExportUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Meter name.
 	Meter string `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Period label.
+	// Period label. It also selects the bridge that is named after it.
 	Period string `protobuf:"bytes,2,opt,name=period,proto3" json:"period,omitempty"`
 	// Ends from selects periods that end at or after this time.
 	EndsFrom *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ends_from,json=endsFrom,proto3" json:"ends_from,omitempty"`

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -120,6 +121,11 @@ func (n *Node) buildServices(listeners []net.Addr) {
 	if n.config.AuthRequired() {
 		n.Guard.Tokens = n.tokens
 	}
+	if n.config.billsUsage() && slices.Contains(n.config.MissingProtection(n.protection, true, listeners), "--auth required") {
+		n.tokens.Follows = true
+		n.tokens.Optional = true
+		n.Guard.Waivers = n.tokens
+	}
 
 	client := &http.Client{Transport: n.transport}
 	names := nodeNames(n.limiter, n.gossip.View, client)
@@ -214,3 +220,6 @@ func (c *Config) warnIfUnverifiable(p member.Protection) {
 		logs.To(c.Logger).Warn("other nodes cannot verify this node; add its host to --tls-cert, or set --advertise or --tls-server-name", "advertise", c.Advertise, "error", err)
 	}
 }
+
+// billsUsage reports whether the node's usage reaches invoices. That of weir dev does not.
+func (c *Config) billsUsage() bool { return len(c.followed()) > 0 && !c.InProcess }

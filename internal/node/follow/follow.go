@@ -188,6 +188,9 @@ func (f *Follower) Ready() error {
 	if !f.customers.table.Loaded() {
 		return errors.New("the customer directory is not loaded yet: if this lasts, check that a coordinator can be reached")
 	}
+	if f.Tokens.Optional {
+		return nil
+	}
 	return f.Tokens.Ready()
 }
 

@@ -39,6 +39,8 @@ type Authenticator interface {
 type Guard struct {
 	// Tokens verifies API tokens. When nil, no procedure needs one.
 	Tokens Authenticator
+	// Waivers, when set, verifies tokens for AdmitWaiver alone while Tokens is nil.
+	Waivers Authenticator
 	// LastKnown, when set, verifies tokens for Status alone while Tokens is unavailable,
 	// so that an operator can see the cluster during a database outage.
 	LastKnown Authenticator
@@ -106,6 +108,9 @@ func (g *Guard) admit(ctx context.Context, a attempt) (context.Context, error) {
 		return ctx, connect.NewError(connect.CodeUnimplemented, fmt.Errorf("unknown procedure %.200q", a.path))
 	}
 	if !rule.members && (rule.public || g.Tokens == nil) {
+		if g.Waivers != nil && a.path == weirv1connect.LimiterServiceResetProcedure {
+			ctx = context.WithValue(ctx, unverifiedKey{}, unverified{a, g})
+		}
 		return ctx, nil
 	}
 

@@ -38,6 +38,8 @@ type TokenCache struct {
 	File string // --static-tokens
 	// Follows says that tokens are expected from a coordinator.
 	Follows bool
+	// Optional says that checks need no token, so the node is ready without them.
+	Optional bool
 
 	static, issued atomic.Pointer[tokenTable] // nil until loaded
 

@@ -17,6 +17,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/policystore"
@@ -69,6 +70,14 @@ func (n Service) lookRevealed(ctx context.Context, m *weirv1.CheckRequest) (*wei
 
 // Reset refills a customer's limits and records what remained before and after.
 func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	if n.namesAQuota(m) {
+		admitted, err := auth.AdmitWaiver(ctx)
+		if err != nil {
+			return nil, err
+		}
+		ctx = admitted
+	}
+
 	if n.Names != nil && rpc.ValidAttributes(m.GetAttributes()) == nil {
 		revealed, err := n.Names.Reveal(ctx, m.GetAttributes())
 		if err != nil {
@@ -77,6 +86,14 @@ func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 		m = &weirv1.ResetRequest{Attributes: revealed, Policies: m.GetPolicies()}
 	}
 	return n.resetAndRecord(ctx, m)
+}
+
+func (n Service) namesAQuota(m *weirv1.ResetRequest) bool {
+	index := n.Limiter.Limiter.Index()
+	return index != nil && slices.ContainsFunc(m.GetPolicies(), func(id string) bool {
+		p := index.Set().Policy(id)
+		return p != nil && p.Algorithm == quota.Quota
+	})
 }
 
 func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
@@ -89,12 +106,12 @@ func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*w
 	after := n.look(ctx, m)
 	attributes := n.Limiter.Limiter.Customers.Resolve(m.GetAttributes(), time.Now())
 	if err == nil {
-		response.Warnings = resetWarnings(m, response.GetPolicies(), before, after)
+		response.Warnings = resetWarnings(index.Set(), response.GetPolicies(), before, after)
 	}
 
 	attempted := response.GetPolicies()
 	if errors.Is(err, quota.ErrUnavailable) {
-		attempted = resetTargets(index, m.GetPolicies(), attributes)
+		attempted = resetTargets(index, m, attributes)
 	}
 	for _, id := range attempted {
 		message := "on node " + n.Name
@@ -116,13 +133,17 @@ func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*w
 	return response, err
 }
 
-// resetTargets returns the policies that a request names, or else those that match it.
-func resetTargets(index *quota.Index, named []string, attributes map[string]string) (ids []string) {
-	if len(named) > 0 {
+// resetTargets returns the policies that a request names, or else those of its subject's own limits.
+func resetTargets(index *quota.Index, m *weirv1.ResetRequest, resolved map[string]string) (ids []string) {
+	if named := m.GetPolicies(); len(named) > 0 {
 		return slices.Compact(slices.Sorted(slices.Values(named)))
 	}
-	for _, l := range index.Resolve(attributes) {
-		ids = append(ids, l.Policy.ID)
+
+	own := subject.NewReset(index.Set(), m.GetAttributes(), resolved)
+	for _, l := range index.Resolve(resolved) {
+		if own.Reaches(l.Policy) {
+			ids = append(ids, l.Policy.ID)
+		}
 	}
 	return ids
 }

@@ -72,7 +72,7 @@ func (a *account) refund(t *testing.T, units int, via *server) {
 
 func (a *account) reset(t *testing.T, via *server) {
 	t.Helper()
-	_, err := via.Reset(t.Context(), &weirv1.ResetRequest{Attributes: a.attributes()})
+	_, err := via.Reset(t.Context(), &weirv1.ResetRequest{Attributes: a.attributes(), Policies: []string{a.policy}})
 	require.NoError(t, err)
 	a.Waived = a.Used
 }
