@@ -147,9 +147,15 @@ func (n *Numbers) Refill() float64 {
 
 // overridden returns the numbers in force under an override.
 func (p *Policy) overridden(n *Numbers) *Numbers {
+	if p.Algorithm == Concurrency && n.Lease == 0 && !n.Unlimited {
+		merged := *n
+		merged.Lease = p.Lease
+		return &merged
+	}
 	if p.Algorithm != Quota {
 		return n
 	}
+
 	merged := *n
 	if n.Limit == nil && !n.Unlimited {
 		merged.Limit, merged.Unlimited = p.Limit, p.Unlimited
