@@ -90,7 +90,7 @@ func (c *cli) reset() *cobra.Command {
 	r := &weirv1.ResetRequest{}
 	key := &customerKey{}
 	var cmd *cobra.Command
-	cmd = c.ask("reset NAME=VALUE...", "Fill a customer's limits in all regions", nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+	cmd = c.ask("reset NAME=VALUE...", "Fill a customer's rate limits in all regions", nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		if marked(cmd.Flag("policy"), setByEnvironment) && slices.ContainsFunc(args, isRedisKey) { // which names its policy
 			r.Policies = nil
 		}
@@ -119,8 +119,8 @@ func (c *cli) reset() *cobra.Command {
 		return c.printReset(a)
 	})
 	key.register(cmd)
-	cmd.Example = "  WEIR_API_KEY=sk_live_123 weir reset --policy api-free"
-	cmd.Flags().StringSliceVar(&r.Policies, "policy", nil, "reset only these policies (default all that match, including quotas and limits shared with other customers)")
+	cmd.Example = "  weir reset customer=acme\n  WEIR_API_KEY=sk_live_123 weir reset --policy api-free"
+	cmd.Flags().StringSliceVar(&r.Policies, "policy", nil, "reset these policies, which may be shared, or quotas whose usage is then waived (default: the customer's own rate limits and slots)")
 	return cmd
 }
 
@@ -134,7 +134,7 @@ func (c *call) printReset(a *weirv1.ResetResponse) error {
 	}
 	c.printWarnings(a.GetWarnings())
 	if len(done) == 0 {
-		return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
+		return errors.New("nothing was reset: this subject has no rate limit of its own; weir explain shows what matches")
 	}
 	return c.print(a, []string{"reset " + strings.Join(done, ", ")})
 }

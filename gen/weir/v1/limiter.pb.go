@@ -1328,7 +1328,7 @@ type ResetRequest struct {
 	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Policies to reset, by id. The attributes must then hold each policy's key and need
-	// not meet its conditions. Empty resets every matching policy, including shared ones.
+	// not meet its conditions. Empty resets the subject's own rate limits and slots, but no quota or shared limit.
 	Policies      []string `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1386,7 +1386,7 @@ type ResetResponse struct {
 	// Missed lists up to 20 policies that may still limit the customer, because the request lacks an attribute.
 	// If one is in policies too, the reset reached only the limit that checks without that attribute share.
 	Missed []*MissedPolicy `protobuf:"bytes,2,rep,name=missed,proto3" json:"missed,omitempty"`
-	// Warnings say that the reset found no usage, or that it reached a shared limit or a quota that the request did not name.
+	// Warnings say that the reset found no usage, or that it left a quota or a shared limit used up.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -51,7 +51,7 @@ type LimiterServiceClient interface {
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(ctx context.Context, in *RefundRequest, opts ...grpc.CallOption) (*RefundResponse, error)
-	// Reset refills a customer's limits in every region.
+	// Reset refills a customer's rate limits in every region, or resets the policies that it names.
 	Reset(ctx context.Context, in *ResetRequest, opts ...grpc.CallOption) (*ResetResponse, error)
 	// Renew extends a holder's concurrency slots by one lease.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
@@ -182,7 +182,7 @@ type LimiterServiceServer interface {
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *RefundRequest) (*RefundResponse, error)
-	// Reset refills a customer's limits in every region.
+	// Reset refills a customer's rate limits in every region, or resets the policies that it names.
 	Reset(context.Context, *ResetRequest) (*ResetResponse, error)
 	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)

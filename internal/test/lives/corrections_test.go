@@ -161,7 +161,8 @@ func (l *life) repeatCorrection(c correction) {
 	time.Sleep(syncTime)
 }
 
-// reset waives a customer's usage of the quotas that a request matches, or of the named ones.
+// reset waives a customer's usage of the named quotas, or else names those that a request matches.
+// A reset without names comes first, and must waive nothing.
 func (l *life) reset(c call, policies ...string) {
 	l.resetNow(c, policies...)
 	time.Sleep(syncTime)
@@ -170,13 +171,22 @@ func (l *life) reset(c call, policies ...string) {
 func (l *life) resetNow(c call, policies ...string) {
 	l.tell("%s on %s is reset in %s for %s %v", c.tenant, c.plan, c.region, c.route, policies)
 	now := time.Now()
-	_, err := l.cluster.anyNode(c.region).service().Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: l.attributes(c.request), Policies: policies})
+	node := l.cluster.anyNode(c.region).service()
+
+	unnamed, err := node.Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: l.attributes(c.request)})
 	l.must(err)
+	if len(unnamed.GetPolicies()) > 0 {
+		l.differs("a reset that named no quota reached %v", unnamed.GetPolicies())
+	}
+
 	if len(policies) == 0 {
-		if policies = []string{l.oracle.planTerms(c.tenant, c.plan, now)[0].id}; c.route == shadowRoute {
+		policies = []string{l.oracle.planTerms(c.tenant, c.plan, now)[0].id}
+		if c.route == shadowRoute {
 			policies = append(policies, "trial")
 		}
 	}
+	_, err = node.Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: l.attributes(c.request), Policies: policies})
+	l.must(err)
 	for _, id := range policies {
 		l.oracle.reset(c.tenant, id, now)
 	}

@@ -70,7 +70,7 @@ type LimiterServiceClient interface {
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
-	// Reset refills a customer's limits in every region.
+	// Reset refills a customer's rate limits in every region, or resets the policies that it names.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
 	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
@@ -252,7 +252,7 @@ type LimiterServiceHandler interface {
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
-	// Reset refills a customer's limits in every region.
+	// Reset refills a customer's rate limits in every region, or resets the policies that it names.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
 	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
