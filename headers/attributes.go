@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -20,6 +21,7 @@ type Request struct {
 	Client string
 	// KeyHeader names the one header that holds the API key. When it is empty, both
 	// X-Api-Key and Authorization are read, and the request is counted under each key.
+	// Other spellings of the name count too, such as X_Api_Key, which PHP and WSGI read as X-Api-Key.
 	KeyHeader string
 	// Known holds attributes from a trusted source. They replace the derived ones.
 	Known map[string]string
@@ -60,9 +62,9 @@ func (r Request) keys() []string {
 	var keys []string
 	switch {
 	case r.KeyHeader == "":
-		keys = withJoinedLines(r.Header.Values("X-Api-Key")...)
+		keys = withJoinedLines(r.inEverySpelling("X-Api-Key")...)
 	case !strings.EqualFold(r.KeyHeader, "Authorization"):
-		return withJoinedLines(r.Header.Values(r.KeyHeader)...)
+		return withJoinedLines(r.inEverySpelling(r.KeyHeader)...)
 	}
 	for _, line := range r.Header.Values("Authorization") {
 		lines := []string{line}
@@ -74,6 +76,19 @@ func (r Request) keys() []string {
 		}
 	}
 	return keys
+}
+
+// inEverySpelling returns the lines of a header, and then those of the headers that look like it.
+func (r Request) inEverySpelling(header string) []string {
+	var others []string
+	for name, lines := range r.Header {
+		if httpfields.LooksLike(name, header) {
+			others = append(others, lines...)
+		}
+	}
+
+	slices.Sort(others)
+	return append(slices.Clip(r.Header.Values(header)), others...)
 }
 
 // withJoinedLines follows each value with the lines that a proxy may have joined into it.

@@ -112,7 +112,7 @@ func (l *Limiter) describe(ctx context.Context, r *http.Request, s Stage) (*weir
 
 // client returns the address to count a request by.
 func (c *Config) client(r *http.Request) string {
-	forwarded := r.Header.Values("X-Forwarded-For")
+	forwarded := r.Header.Values(forwardedFor)
 	client := c.Proxies.Client(r.RemoteAddr, forwarded)
 	if client != "" || !c.TrustUnixSocket {
 		return client

@@ -18,8 +18,19 @@ import (
 // HTTP checks each request, and adds the RateLimit fields to each response. A denied
 // request gets 429, or its policy's status, with Retry-After; callers of Connect and gRPC get
 // resource_exhausted with a google.rpc.RetryInfo.
+//
+// Requests inside a connection of h2c would pass unchecked, so next gets no offer to upgrade to it.
+// If you use h2c.NewHandler, put it around this handler.
 func (l *Limiter) HTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isHTTP2Preface(r) {
+			l.log.Warn(r.Context(), "refusing HTTP/2 without TLS, whose requests would not be counted; "+
+				"call http.Server.Protocols.SetUnencryptedHTTP2, or put h2c.NewHandler around Limiter.HTTP")
+			w.WriteHeader(http.StatusHTTPVersionNotSupported)
+			return
+		}
+
+		r = l.config.withoutUncounted(r)
 		a := l.admit(r.Context(), r)
 		defer a.release()
 		l.watchHTTP(r.Context(), w.Header(), a)

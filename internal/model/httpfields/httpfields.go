@@ -1,4 +1,4 @@
-// Package httpfields passes the headers of a check on to an HTTP response.
+// Package httpfields passes the headers of a check on to an HTTP response, and compares the names of headers.
 package httpfields
 
 import (

@@ -1,0 +1,20 @@
+package httpfields
+
+import "strings"
+
+// LooksLike reports whether name is another spelling of a header, which an application may read as that
+// header. PHP, CGI and WSGI turn X_Api_Key and X-Api-Key into one variable, and PHP also X.Api.Key.
+func LooksLike(name, header string) bool {
+	return len(name) == len(header) && !strings.EqualFold(name, header) && strings.Map(variable, name) == strings.Map(variable, header)
+}
+
+// variable returns a character of a header's name as it is in the name of the header's variable.
+func variable(c rune) rune {
+	switch {
+	case 'a' <= c && c <= 'z':
+		return c - 'a' + 'A'
+	case 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
+		return c
+	}
+	return '_'
+}
