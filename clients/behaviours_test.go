@@ -297,6 +297,15 @@ func testStages(t *testing.T, s *site) {
 		v.awaitCharges(t, charges{address: 1})
 	})
 
+	t.Run("a forged address", func(t *testing.T) {
+		v := s.newVisitor(t)
+		v.header["X_Forwarded_For"] = []string{"203.0.113.1"}
+		v.header["X.Forwarded.For"] = []string{"203.0.113.2"}
+
+		assert.Equal(t, http.StatusOK, v.play(t, s.limited, plain).status)
+		v.awaitCharges(t, billed)
+	})
+
 	t.Run("the plan denies", func(t *testing.T) {
 		v := s.newVisitor(t)
 		v.useUp(t, "user")

@@ -47,6 +47,8 @@ func authenticate(next http.Handler) http.Handler {
 
 func refund(r *http.Request, status int) middleware.Portion {
 	switch {
+	case status == http.StatusServiceUnavailable:
+		return middleware.RefundQuotas
 	case status >= http.StatusInternalServerError:
 		return middleware.RefundUnits
 	case status < http.StatusBadRequest && r.Header.Get("X-Login") != "":

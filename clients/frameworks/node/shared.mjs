@@ -18,7 +18,7 @@ export const plan = {
   attributes: (request) => ({ user: userOf(request) }),
   costs: () => ({ calls: 1 }),
   refund(request, status) {
-    if (status >= 500) return "units";
+    if (status >= 500) return status === 503 ? "quotas" : "units";
     return status < 400 && header(request, "x-login") ? "all" : undefined;
   },
 };

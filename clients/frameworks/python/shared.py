@@ -16,7 +16,7 @@ STREAM_HEADERS = {"stream": {}, "sized": {"Content-Length": "4"}}
 
 def refund(status: int, *, login: bool) -> Portion | None:
     if status >= 500:
-        return "units"
+        return "quotas" if status == 503 else "units"
     return "all" if login and status < 400 else None
 
 

@@ -16,6 +16,17 @@ DOWN = (503, {"code": "unavailable", "message": "no policies yet"})
 SLOT = {"allowed": True, "holder": "h", "leaseMs": "30"}
 
 
+def test_a_refund_of_quotas_leaves_rate_limits_charged(connect: Connect, node: str, fake: FakeNode, user: str) -> None:
+    client, chat = connect(node), {"api": "chat", "user": user}
+    corrections = client.refund(client.check(chat, costs={"tokens": 900}), quotas_only=True)
+    assert {c.policy: c.refunded for c in corrections} == {"tokens": 900}
+    assert client.check(chat).remaining == 0
+
+    client = connect(fake.url)
+    assert client.refund(client.check(chat), quotas_only=True) == []
+    assert fake.methods() == ["Check"], "a check without a receipt has charged no quota"
+
+
 def test_check_settle_and_refund(connect: Connect, node: str, user: str) -> None:
     client, chat = connect(node), {"api": "chat", "user": user, "plan": None}
     first = client.check(chat, costs={"tokens": 900})

@@ -1,7 +1,7 @@
 // What the Express and Fetch middleware have in common.
 
 import { Proxies } from "./address.js";
-import { addKeys, describe, type HttpRequest } from "./attributes.js";
+import { addKeys, describe, lookAlikes, type HttpRequest } from "./attributes.js";
 import { CrowdedOutError } from "./backlog.js";
 import { asText, type AttributesInput } from "./charge.js";
 import { IN_TURN, NO_HOLDER, type Weir } from "./client.js";
@@ -14,8 +14,11 @@ import { crowdedOut, invalid, refusalOf, rendered, type Problem, type Refusal, t
 import type { Result } from "./result.js";
 import { STAGE_ATTRIBUTE, validateStage, type Stage } from "./stages.js";
 
-/** With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged. */
-export type Portion = "all" | "units";
+/**
+ * With "quotas", the request is not billed, and rate limits stay charged.
+ * With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged.
+ */
+export type Portion = "all" | "quotas" | "units";
 
 export interface MiddlewareOptions<R> {
   /**
@@ -50,6 +53,11 @@ export interface Admission {
   refund: ((status: number) => Promise<void>) | undefined;
 }
 
+/** Returns the headers to remove, because the application may take an address from them that was not counted. */
+export function forgedAddresses(request: Pick<HttpRequest, "names">, { trustedProxies }: MiddlewareOptions<never>): string[] {
+  return trustedProxies?.length ? lookAlikes(request, "x-forwarded-for") : [];
+}
+
 export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>, mount = new Mount()) {
   rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs", "render", "refund", "stage"]);
   validateStage(options);
@@ -63,12 +71,14 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
       const portion: unknown = await options.refund?.(request, status);
       if (portion === "all") {
         await weir.refund(result);
+      } else if (portion === "quotas") {
+        await weir.refund(result, { quotasOnly: true });
       } else if (portion === "units") {
         if (!options.costs) throw new InvalidRequestError('refund returned "units"; set the option costs too');
         const units = Object.keys(result.charge.costs ?? {});
         if (units.length > 0) await weir.settle(result, { costs: Object.fromEntries(units.map((unit) => [unit, 0])) });
       } else if (portion) {
-        throw new InvalidRequestError(`refund returned ${JSON.stringify(portion)}; return "all", "units" or undefined`);
+        throw new InvalidRequestError(`refund returned ${JSON.stringify(portion)}; return "all", "quotas", "units" or undefined`);
       }
     } catch (error) {
       weir.report("request stays charged", error instanceof WeirError ? error : new WeirError(`refund threw ${String(error)}`, { cause: error }));

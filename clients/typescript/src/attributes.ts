@@ -12,6 +12,8 @@ export interface HttpRequest {
   peer: string;
   /** Returns the lines of a header, given its name in lower case. */
   header(name: string): Bytes[];
+  /** Returns the names of all headers, in lower case. */
+  names(): string[];
 }
 
 /** A request cannot be counted under all its API keys. */
@@ -70,7 +72,9 @@ export async function addKeys(attributes: Record<string, string>, request: HttpR
 function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
   const found: Bytes[] = [];
   if (keyHeader !== "authorization") {
-    for (const value of request.header(keyHeader || "x-api-key")) found.push(...withJoinedLines(value));
+    const name = keyHeader || "x-api-key";
+    const others = lookAlikes(request, name).flatMap((other) => request.header(other));
+    for (const value of [...request.header(name), ...others.sort()]) found.push(...withJoinedLines(value));
     if (keyHeader) return found;
   }
   for (const value of request.header("authorization")) {
@@ -78,6 +82,12 @@ function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
     for (const line of /^bearer /i.test(value) ? withJoinedLines(value) : [value]) found.push(...credentials(line));
   }
   return found;
+}
+
+/** Returns the request's other spellings of a header's name. PHP reads X_Api_Key and X.Api.Key as X-Api-Key. */
+export function lookAlikes(request: Pick<HttpRequest, "names">, header: string): string[] {
+  const plain = (name: string) => name.replace(/[^a-z0-9]/g, "-");
+  return request.names().filter((name) => name.length === header.length && name !== header && plain(name) === plain(header));
 }
 
 /** Follows a value with the lines that Node.js, Fetch or a proxy may have joined into it. */

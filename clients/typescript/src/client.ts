@@ -165,9 +165,17 @@ export class Weir {
     return this.#correct(result, "Settle", settleMessage(result.charge, used));
   }
 
-  /** Returns what a check was charged, under the same conditions as `settle`. */
-  async refund(result: Result): Promise<Correction[]> {
-    return result.allowed && result.error ? [] : this.#correct(result, "Refund", refundMessage(result.charge));
+  /**
+   * Returns what a check was charged, under the same conditions as `settle`.
+   * With `quotasOnly`, rate limits stay charged. A node up to 0.11.0 refuses that.
+   */
+  async refund(result: Result, options: { quotasOnly?: boolean } = {}): Promise<Correction[]> {
+    rejectUnknown(options, ["quotasOnly"]);
+    const { allowed, error, charge } = result;
+    const withoutQuota = options.quotasOnly && !charge.look && !charge.response?.receipt;
+    if (allowed && (error || withoutQuota)) return [];
+
+    return this.#correct(result, "Refund", { ...refundMessage(charge), ...(options.quotasOnly && { quotasOnly: true }) });
   }
 
   /** Frees the concurrency slots that `check` or `acquire` took, if any. */

@@ -1,4 +1,4 @@
-import { admitter, RELEASE_WAIT_MS, type Admission, type MiddlewareOptions } from "./admission.js";
+import { admitter, forgedAddresses, RELEASE_WAIT_MS, type Admission, type MiddlewareOptions } from "./admission.js";
 import type { HttpRequest } from "./attributes.js";
 import { leaseMs } from "./charge.js";
 import type { Weir } from "./client.js";
@@ -47,13 +47,19 @@ export interface NodeSocket {
 /** A longer timer would fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const REASONS: Record<number, string> = { 400: "Bad Request", 402: "Payment Required", 403: "Forbidden", 429: "Too Many Requests", 503: "Service Unavailable" };
+const NO_H2C = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nThis server does not upgrade to h2c; use HTTP/1.1.\n";
 
-function read(request: NodeRequest): HttpRequest {
+/** Returns what a check needs of a request, from which it removes forged addresses. */
+function read(request: NodeRequest, options: MiddlewareOptions<never>): HttpRequest {
   const { headers } = request;
+  const names = () => Object.keys(headers);
+  for (const name of forgedAddresses({ names }, options)) Reflect.deleteProperty(headers, name);
+
   return {
     method: request.method ?? "GET",
     uri: request.originalUrl ?? request.url ?? "/",
     peer: request.socket.remoteAddress ?? "",
+    names,
     header(name) {
       const lines = headers[name] ?? [];
       return Array.isArray(lines) ? lines : [lines];
@@ -167,7 +173,7 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
 
   async function passes(request: R, response: NodeResponse): Promise<boolean> {
     const addressHeaders = addressHeadersOf(request);
-    const outcome = await admit(request, read(request));
+    const outcome = await admit(request, read(request, options));
     if ("release" in outcome && outcome.release) {
       if (request.socket.destroyed || response.headersSent) {
         // The request ended during the check. Its handler must not run without a slot, and so
@@ -211,8 +217,13 @@ export function rateLimitUpgrade<R extends NodeRequest = NodeRequest>(weir: Weir
 
   return async (request: R, socket: NodeSocket): Promise<boolean> => {
     socket.on("error", () => socket.destroy()); // Node.js has removed its own listener, so a reset would end the process
+    if (/h2c/i.test(String(request.headers.upgrade))) {
+      socket.end(NO_H2C, () => socket.destroy()); // the requests inside such a connection would pass unchecked
+      return false;
+    }
+
     const addressHeaders = addressHeadersOf(request);
-    const outcome = await admit(request, read(request)).catch((error: unknown) => {
+    const outcome = await admit(request, read(request, options)).catch((error: unknown) => {
       socket.destroy();
       throw error;
     });

@@ -11,6 +11,8 @@ export interface Recorded {
   attributes: Record<string, string>;
   cost: number;
   costs: Record<string, number>;
+  /** Present in a refund of quotas only. */
+  quotasOnly?: true;
 }
 
 export interface DenyOptions {
@@ -27,7 +29,7 @@ interface Rule extends Required<DenyOptions> {
 }
 
 const REASONS = ["rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"];
-const ADMITTED: CheckResponse = { allowed: true, decisions: [{ policy: "fake", allowed: true, unlimited: true }] };
+const ADMITTED: CheckResponse = { allowed: true, decisions: [{ policy: "fake", allowed: true, unlimited: true }], receipt: "fake" };
 
 /** Admits every check until `deny` is called, and records the calls. It needs no server, and fits wherever a Weir does. */
 export class FakeWeir extends Weir {
@@ -60,9 +62,9 @@ export class FakeWeir extends Weir {
 
   #answer(url: string, body: string) {
     const method = url.slice(url.lastIndexOf("/") + 1);
-    const { attributes = {}, cost = 1, costs = {}, look } = JSON.parse(body) as Partial<Recorded> & { look?: true };
+    const { attributes = {}, cost = 1, costs = {}, quotasOnly, look } = JSON.parse(body) as Partial<Recorded> & { look?: true };
     const records = { Check: this.checks, Settle: this.settlements, Refund: this.refunds }[method];
-    if (!look) records?.push({ attributes, cost, costs });
+    if (!look) records?.push({ attributes, cost, costs, ...(quotasOnly && { quotasOnly }) });
     if (method !== "Check") return reply(200, {});
 
     const rule = this.#rules.find(({ match }) => Object.entries(match).every(([name, value]) => attributes[name] === value));

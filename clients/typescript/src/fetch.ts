@@ -1,5 +1,5 @@
 import type { ServerResponse } from "node:http";
-import { admitter, RELEASE_WAIT_MS, type MiddlewareOptions } from "./admission.js";
+import { admitter, forgedAddresses, RELEASE_WAIT_MS, type MiddlewareOptions } from "./admission.js";
 import type { Weir } from "./client.js";
 import { atMost } from "./clock.js";
 import { followBody } from "./fetch-body.js";
@@ -44,6 +44,7 @@ export function withRateLimit<Rest extends unknown[]>(
       uri: request.url,
       peer: peer(request, ...rest) ?? "",
       header: (name) => [request.headers.get(name) ?? ""],
+      names: () => [...request.headers.keys()],
     });
     if (isNextRequest(request)) mount.compare(request, request.headers);
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
@@ -75,11 +76,22 @@ export function withRateLimit<Rest extends unknown[]>(
 
   return (request, ...rest) => {
     const context = rest.find(isWorkerContext);
-    const response = serve(request, rest, context);
+    const forged = forgedAddresses({ names: () => [...request.headers.keys()] }, common);
+    const response = serve(withoutHeaders(request, forged), rest, context);
     // A Worker whose caller hangs up would otherwise end before its corrections and its release.
     context?.waitUntil(Promise.allSettled([response]));
     return response;
   };
+}
+
+/** Keeps the request's object if it can, since that may be of a framework's own class. Workers and Deno allow no change. */
+function withoutHeaders(request: Request, names: string[]): Request {
+  try {
+    for (const name of names) request.headers.delete(name);
+    return request;
+  } catch {
+    return new Request(request, { headers: [...request.headers].filter(([name]) => !names.includes(name)) });
+  }
 }
 
 /** Recognises the argument that Hono's server for Node.js passes to a handler. */

@@ -12,6 +12,18 @@ import { FakeNodes, listen, PATIENT_MS, real, times, until } from "./support.js"
 const DOWN = { status: 503, body: { code: "unavailable", message: "no policies yet" } };
 const SLOT = { allowed: true, holder: "h", leaseMs: "30" };
 
+test("a refund of quotas leaves rate limits charged", async () => {
+  const chat = { api: "chat", user: crypto.randomUUID() };
+  const corrections = await real.refund(await real.check(chat, { costs: { tokens: 900 } }), { quotasOnly: true });
+  assert.deepEqual(corrections.map(({ policy, refunded }) => [policy, refunded]), [["tokens", 900]]);
+  assert.equal((await real.check(chat)).remaining, 0);
+
+  const nodes = new FakeNodes();
+  const weir = nodes.connect();
+  await weir.refund(await weir.check(chat), { quotasOnly: true });
+  assert.deepEqual(nodes.methods, ["Check"], "a check without a receipt has charged no quota");
+});
+
 test("check, settle and refund", async () => {
   const chat = { api: "chat", user: crypto.randomUUID(), plan: undefined };
   let first = await real.check(chat, { costs: { tokens: 900 } });

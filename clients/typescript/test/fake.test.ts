@@ -14,7 +14,8 @@ test("the fake records checks and corrections", async () => {
   const second = { attributes: {}, cost: 2, costs: {} };
   assert.deepEqual(weir.checks, [{ attributes: { user: "7" }, cost: 1, costs: { tokens: 9 } }, second]);
   assert.deepEqual(weir.settlements, [{ attributes: { user: "7" }, cost: 1, costs: { tokens: 4 } }]);
-  assert.deepEqual(weir.refunds, [second]);
+  await weir.refund(await weir.check({}, { cost: 2 }), { quotasOnly: true });
+  assert.deepEqual(weir.refunds, [second, { ...second, quotasOnly: true }]);
 });
 
 test("the fake denies matching checks for each reason, until it admits again", async () => {

@@ -62,5 +62,7 @@ class Admission:
         with self._client._reporting("request stays charged"):
             if portion == "all":
                 self._client.refund(self._result)
+            elif portion == "quotas":
+                self._client.refund(self._result, quotas_only=True)
             elif portion and (costs := free_units(self._result, portion, has_costs=self._has_costs)):
                 self._client.settle(self._result, costs=costs)

@@ -1,5 +1,6 @@
 """Middleware for FastAPI, Starlette, Django and other ASGI applications."""
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from functools import partial
@@ -31,6 +32,8 @@ from ._result import Attributes, Result
 
 T = TypeVar("T")
 FromScope = Callable[[Scope], MaybeAwaitable[T]]
+
+_PUNCTUATION = re.compile(rb"[^a-z0-9]")
 
 
 @dataclass(eq=False)
@@ -65,6 +68,9 @@ class ASGIMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             return await self.app(scope, receive, send)
+        if self._proxies.listed:  # only the proxies' own spelling is counted
+            scope["headers"] = [line for line in scope["headers"] if not _looks_like(line[0], b"x-forwarded-for")]
+
         request = read_request(scope, self.app)
         access = self._origins.access(request)
         if access.preflight:
@@ -117,9 +123,21 @@ def read_request(scope: Scope, app: object) -> Request:
         uri=scope.get("raw_path") or quote(scope["path"]).encode(),
         peer=scope["client"][0] if scope.get("client") else "",
         header=lambda wanted: headers.get(wanted.encode(), []),
+        look_alikes=lambda wanted: sorted(_look_alikes(headers, wanted.encode())),
         root_path=quote(root_path) if isinstance(root_path, str) else "",
         separator=b", ",
     )
+
+
+def _look_alikes(headers: Mapping[bytes, list[bytes]], header: bytes) -> list[bytes]:
+    return [line for name, lines in headers.items() if _looks_like(name, header) for line in lines]
+
+
+def _looks_like(name: bytes, header: bytes) -> bool:
+    """Whether a name is another spelling of a header. A mounted WSGI application reads X_Api_Key as X-Api-Key."""
+    if len(name) != len(header) or name.lower() == header:
+        return False
+    return _PUNCTUATION.sub(b"-", name.lower()) == _PUNCTUATION.sub(b"-", header)
 
 
 async def _send_merged(staged: _stage.StagedHeaders, send: Send, event: Event) -> None:

@@ -130,6 +130,8 @@ async def _give_back(client: AsyncClient, result: Result, refund: _Refund, statu
     with client._reporting("request stays charged"):
         if portion == "all":
             await client.refund(result)
+        elif portion == "quotas":
+            await client.refund(result, quotas_only=True)
         elif portion and (costs := free_units(result, portion, has_costs=has_costs)):
             await client.settle(result, costs=costs)
 

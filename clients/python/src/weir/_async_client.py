@@ -112,12 +112,15 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         """
         return await self._correct(result, "Settle", result._charge.settlement(cost, costs or {}))
 
-    async def refund(self, result: Result) -> list[Correction]:
-        """Return what a check was charged, under the same conditions as `settle`."""
-        if result.error:
-            with result._charge.correcting(result.allowed):
-                return []
-        return await self._correct(result, "Refund", result._charge.refund())
+    async def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
+        """Return what a check was charged, under the same conditions as `settle`.
+
+        With `quotas_only`, rate limits stay charged. A node up to 0.11.0 refuses that.
+        """
+        if message := result._charge.refund(quotas_only=quotas_only):
+            return await self._correct(result, "Refund", message)
+        with result._charge.correcting(result.allowed):
+            return []
 
     async def release(self, result: Result) -> None:
         """Free the concurrency slots that `check` or `acquire` took, if any."""

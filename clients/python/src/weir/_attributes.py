@@ -28,6 +28,8 @@ class Request:
     peer: str
     header: Callable[[str], list[bytes]]
     """Returns the lines of a header, given its name in lower case."""
+    look_alikes: Callable[[str], list[bytes]]
+    """Returns the lines of the other headers that the application may read as that one."""
     root_path: str
     """The prefix that the application removes before it routes a path."""
     separator: bytes
@@ -73,9 +75,12 @@ def fitted(attributes: Attributes) -> dict[str, str | int]:
 
 def _keys(request: Request, key_header: str | None) -> list[bytes]:
     """Return everything that the application might read as the request's key."""
-    if key_header and key_header.lower() != "authorization":
-        return _with_joined_lines(request.header(key_header.lower()), request.separator)
-    keys = [] if key_header else _with_joined_lines(request.header("x-api-key"), request.separator)
+    name = (key_header or "x-api-key").lower()
+    lines = [] if name == "authorization" else request.header(name) + request.look_alikes(name)
+    keys = _with_joined_lines(lines, request.separator)
+    if key_header and name != "authorization":
+        return keys
+
     for value in request.header("authorization"):
         # Other schemes have commas of their own.
         for line in _with_joined_lines([value], request.separator) if value.lower().startswith(b"bearer ") else [value]:

@@ -56,8 +56,11 @@ class Charge:
             "estimates": {unit: charged(self.costs.get(unit, 0), used) for unit, used in costs.items()},
         }
 
-    def refund(self) -> Message:
-        return self._correction(self.cost, self.costs)
+    def refund(self, *, quotas_only: bool = False) -> Message | None:
+        """Return None if the check is not known to have taken anything that the refund would return."""
+        if not self.response or (quotas_only and "receipt" not in self.response):
+            return None
+        return self._correction(self.cost, self.costs) | ({"quotasOnly": True} if quotas_only else {})
 
     def _correction(self, cost: int, costs: Mapping[str, int]) -> Message:
         echoed = {name: value for name, value in (self.response or {}).items() if name in ("checkedAtMs", "receipt")}

@@ -115,10 +115,14 @@ class Client(BaseClient[int, _ProcessState]):
         with result._charge.correcting(result.allowed):
             return self._corrected(self._call("Settle", result._charge.settlement(cost, costs or {})))
 
-    def refund(self, result: Result) -> list[Correction]:
-        """Return what a check was charged, under the same conditions as `settle`."""
+    def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
+        """Return what a check was charged, under the same conditions as `settle`.
+
+        With `quotas_only`, rate limits stay charged. A node up to 0.11.0 refuses that.
+        """
         with result._charge.correcting(result.allowed):
-            return [] if result.error else self._corrected(self._call("Refund", result._charge.refund()))
+            message = result._charge.refund(quotas_only=quotas_only)
+            return self._corrected(self._call("Refund", message)) if message else []
 
     def release(self, result: Result) -> None:
         """Free the concurrency slots that `check` or `acquire` took, if any."""

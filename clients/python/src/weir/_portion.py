@@ -5,8 +5,11 @@ from typing import Literal
 from ._errors import InvalidRequestError
 from ._result import Result
 
-Portion = Literal["all", "units"]
-"""With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged."""
+Portion = Literal["all", "quotas", "units"]
+"""With "quotas", the request is not billed, and rate limits stay charged.
+
+With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged.
+"""
 
 
 def refundable(result: Result) -> bool:
@@ -14,9 +17,9 @@ def refundable(result: Result) -> bool:
 
 
 def free_units(result: Result, portion: Portion, *, has_costs: bool) -> dict[str, int]:
-    """Return the costs to settle for a portion other than "all"."""
+    """Return the costs to settle for a portion other than "all" and "quotas"."""
     if portion != "units":
-        raise InvalidRequestError(f'refund returned {portion!r}; return "all", "units" or None')
+        raise InvalidRequestError(f'refund returned {portion!r}; return "all", "quotas", "units" or None')
     if not has_costs:
         raise InvalidRequestError('refund returned "units"; set the option costs too')
     return dict.fromkeys(result._charge.costs, 0)

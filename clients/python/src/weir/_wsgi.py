@@ -145,6 +145,7 @@ def read_request(environ: WSGIEnvironment, path_encoding: str = "latin-1") -> Re
         uri=(root + path).encode() or b"/",
         peer=environ.get("REMOTE_ADDR", ""),
         header=partial(_header, environ),
+        look_alikes=lambda _: [],  # the server has dropped or merged them, so the application reads the same value
         root_path=root,
         separator=b",",
     )

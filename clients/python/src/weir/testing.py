@@ -27,6 +27,7 @@ class Recorded:
     attributes: Attributes
     cost: int = 1
     costs: Mapping[str, int] = field(default_factory=dict)
+    quotas_only: bool = False
 
 
 @dataclass(frozen=True)
@@ -93,13 +94,14 @@ class _Fake(BaseClient[Owner, State]):
         records = {"Check": self.checks, "Settle": self.settlements, "Refund": self.refunds}
         if method in records and "look" not in message:
             costs = cast(Mapping[str, int], message.get("costs", {}))
-            records[method].append(Recorded(attributes, cast(int, message["cost"]), costs))
+            records[method].append(Recorded(attributes, cast(int, message["cost"]), costs, "quotasOnly" in message))
         if method != "Check":
             return {}
 
         if rule := next((rule for rule in self._rules if rule.matches(attributes)), None):
             return rule.response()
-        return {"allowed": True, "decisions": [{"policy": "fake", "allowed": True, "unlimited": True}]}
+        decision: _wire.Decision = {"policy": "fake", "allowed": True, "unlimited": True}
+        return {"allowed": True, "decisions": [decision], "receipt": "fake"}
 
 
 class FakeClient(_Fake[int, _ProcessState], Client):
