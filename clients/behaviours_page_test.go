@@ -93,7 +93,9 @@ func pinnedVersion(t *testing.T, name string) string {
 	t.Helper()
 	pin := regexp.MustCompile(`[\s"]` + regexp.QuoteMeta(name) + `(?: v?|==|": ")(\d[\d.]+)`)
 
-	for _, file := range []string{"frameworks/go/go.mod", "python/constraints.txt", "frameworks/node/package.json", "../scripts/interop/programs.sh"} {
+	for _, file := range []string{
+		"frameworks/go/go.mod", "python/constraints.txt", "frameworks/node/package.json", "../scripts/interop/programs.sh", "../scripts/clients.sh",
+	} {
 		if found := pin.FindStringSubmatch(string(guide.Read(t, file))); found != nil {
 			return found[1]
 		}

@@ -22,7 +22,7 @@ import (
 // framework is an app in the folder frameworks, and a row of the manual's table.
 type framework struct {
 	name string
-	// pinned is the package whose version the table shows.
+	// pinned is the package whose version the table shows, spelt as in the file that pins it.
 	pinned     string
 	prepare    preparation
 	exceptions []exception
@@ -34,20 +34,25 @@ type preparation func(*testing.T, *backend) func(appSettings) *exec.Cmd
 const (
 	uvicorn  = "uvicorn --port $PORT --no-access-log --factory "
 	gunicorn = "gunicorn --bind 127.0.0.1:$PORT "
+	// newestPython has the programs of the environment with Django 6, which the oldest Python cannot run.
+	newestPython = "newest-python/bin/"
 )
 
 var frameworks = []framework{
 	{"Go's HTTP server", "go", inFolder("go", "./apps http"), []exception{billsBroken}},
 	{"chi", "github.com/go-chi/chi/v5", inFolder("go", "./apps chi"), []exception{billsBroken}},
 	{"Gin", "github.com/gin-gonic/gin", inFolder("go", "./apps gin"), []exception{billsBroken, lateSlot}},
-	{"Echo", "github.com/labstack/echo/v4", inFolder("go", "./apps echo"), []exception{billsBroken}},
+	{"Echo 4", "github.com/labstack/echo/v4", inFolder("go", "./apps echo"), []exception{billsBroken}},
+	{"Echo 5", "github.com/labstack/echo/v5", inFolder("go", "./apps echo5"), []exception{billsBroken}},
 
 	{"FastAPI", "fastapi", inFolder("python", uvicorn+"asgi_apps:fastapi"), nil},
 	{"Starlette", "starlette", inFolder("python", uvicorn+"asgi_apps:starlette"), nil},
 	{"Flask", "Flask", inFolder("python", gunicorn+"--threads 4 flask_app:app"), nil},
 	{"WSGI under gevent", "gevent", inFolder("python", "python -m gevent.monkey wsgi_app.py"), nil},
-	{"Django under WSGI", "Django", inFolder("python", gunicorn+"--threads 4 'django_app:wsgi()'"), nil},
-	{"Django under ASGI", "Django", inFolder("python", uvicorn+"django_app:asgi"), nil},
+	{"Django 5 under WSGI", "Django", inFolder("python", gunicorn+"--threads 4 'django_app:wsgi()'"), nil},
+	{"Django 5 under ASGI", "Django", inFolder("python", uvicorn+"django_app:asgi"), nil},
+	{"Django 6 under WSGI", "django", inFolder("python", "../../"+newestPython+gunicorn+"--threads 4 'django_app:wsgi()'"), nil},
+	{"Django 6 under ASGI", "django", inFolder("python", "../../"+newestPython+uvicorn+"django_app:asgi"), nil},
 	{"Django REST framework", "djangorestframework", inFolder("python", gunicorn+"--threads 4 'django_app:rest()'"), nil},
 
 	{"Express", "express", inFolder("node", "node express.mjs"), nil},

@@ -119,6 +119,16 @@ func TestInteropBlockedKeyInTwoLines(t *testing.T) {
 	}
 }
 
+// Hypercorn accepts an upgrade to h2c, and passes each request of that connection to the middleware.
+func TestInteropRequestsInsideH2C(t *testing.T) {
+	t.Parallel()
+	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, `policies: [{ id: three, limit: 3/day, onStoreFailure: local }]`)[0].Addr
+	app := serveFramework(t, "FastAPI", node, "uvicorn ", "hypercorn ", "--port 8000", "--bind 127.0.0.1:8000")
+
+	got := run(t, exec.CommandContext(t.Context(), "curl", "-s", "--http2", "-o", os.DevNull, "-w", "%{http_version}:%{http_code} ", app+"/reports?[1-5]"))
+	assert.Equal(t, "2:200 2:200 2:200 2:429 2:429 ", got)
+}
+
 func TestInteropUnixSocket(t *testing.T) {
 	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, `policies:
   - { id: client, match: { ip: 127.0.0.1 }, limit: 1000/day, onStoreFailure: local }`)[0].Addr

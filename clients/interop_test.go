@@ -82,3 +82,8 @@ func TestInteropClientSuites(t *testing.T) {
 		})
 	}
 }
+
+func TestInteropNewestDjango(t *testing.T) {
+	t.Parallel()
+	t.Log(run(t, shell(t, workspace(t, "python"), "../"+newestPython+"pytest -q --tb=short tests/test_django.py", testNode(t))))
+}

@@ -36,9 +36,10 @@ task_test() {
 	need_postgres
 	use envoy workerd
 	node_versions
-	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent
+	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent hypercorn
 	install_packages
 	install_frameworks
+	install_newest_python
 	go test -tags interop -vet=off -count=1 -timeout 20m -run TestInterop ./clients "$@"
 }
 
@@ -50,6 +51,15 @@ install_frameworks() {
 	go build -C clients/frameworks/go -tags nomsgpack -o "$apps/go/apps" .
 	go test -C clients/frameworks/go -tags nomsgpack -vet=off .
 	wait "$npm"
+}
+
+# install_newest_python makes a second environment, since Django 6 needs a later Python than the client does.
+install_newest_python() {
+	local venv=$work/clients/newest-python
+	(use newest-python && python3 -m venv "$venv")
+	grep -v '^Django==' "$python/constraints.txt" >"$venv/constraints.txt"
+	"$venv/bin/pip" install --quiet --no-compile --constraint "$venv/constraints.txt" \
+		django==6.1.4 djangorestframework gunicorn uvicorn pytest "$work"/dist/*.whl
 }
 
 # node_versions names the oldest and the newest Node.js for the tests, and leaves the PATH alone.

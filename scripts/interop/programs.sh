@@ -26,6 +26,7 @@ use() {
 		workerd) provide from_npm workerd 1.20261211.1 workerd --version ;;
 		oldest-node) provide from_conda nodejs 20.17.0 node --version ;;
 		newest-node) provide from_conda nodejs 26.10.0 node --version ;;
+		newest-python) provide from_conda python 3.15.1 python3 --version ;;
 		*) echo "use: no program is named $name" >&2 && exit 2 ;;
 		esac
 	done

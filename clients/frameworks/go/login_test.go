@@ -12,6 +12,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 	"github.com/labstack/echo/v4"
+	echo5 "github.com/labstack/echo/v5"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -64,6 +65,14 @@ func loginInEcho(login echo.HandlerFunc) func(*middleware.Limiter) http.Handler 
 	}
 }
 
+func loginInEcho5(login echo5.HandlerFunc) func(*middleware.Limiter) http.Handler {
+	return func(l *middleware.Limiter) http.Handler {
+		app := echo5.New()
+		app.POST("/login", login, echo5.WrapMiddleware(l.HTTP))
+		return app
+	}
+}
+
 // The middleware reads the routers' writers by reflection, so only the real ones can show this.
 func TestOnlyFailedLoginsLockOut(t *testing.T) {
 	gin.SetMode(gin.ReleaseMode)
@@ -82,6 +91,11 @@ func TestOnlyFailedLoginsLockOut(t *testing.T) {
 		"Echo sends 200":     {loginInEcho(func(c echo.Context) error { return c.NoContent(http.StatusOK) }), served},
 		"Echo sends nothing": {loginInEcho(func(echo.Context) error { return nil }), served},
 		"Echo has an error":  {loginInEcho(func(echo.Context) error { return echo.ErrUnauthorized }), locked},
+
+		"Echo 5 sends 200":     {loginInEcho5(func(c *echo5.Context) error { return c.JSON(http.StatusOK, "") }), served},
+		"Echo 5 sends 401":     {loginInEcho5(func(c *echo5.Context) error { return c.JSON(http.StatusUnauthorized, "") }), locked},
+		"Echo 5 sends nothing": {loginInEcho5(func(*echo5.Context) error { return nil }), served},
+		"Echo 5 has an error":  {loginInEcho5(func(*echo5.Context) error { return echo5.ErrUnauthorized }), locked},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {

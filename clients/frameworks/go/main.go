@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-var apps = map[string]func(stages) http.Handler{"http": newHTTP, "chi": newChi, "gin": newGin, "echo": newEcho}
+var apps = map[string]func(stages) http.Handler{"http": newHTTP, "chi": newChi, "gin": newGin, "echo": newEcho, "echo5": newEcho5}
 
 func main() {
 	flag.Parse()
@@ -20,7 +20,7 @@ func main() {
 func serve(framework string) error {
 	newApp, ok := apps[framework]
 	if !ok {
-		return fmt.Errorf("no app is named %q; use http, chi, gin or echo", framework)
+		return fmt.Errorf("no app is named %q; use http, chi, gin, echo or echo5", framework)
 	}
 
 	server := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: newApp(newStages(os.Getenv("WEIR"))), ReadHeaderTimeout: time.Minute}
