@@ -126,7 +126,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 		Webhook: r.ledger.Webhook, Registerer: reg, DenialRetention: c.DenialRetention,
 		Retention: r.ledger.Retention, HourlyRetention: r.ledger.HourlyRetention, DailyRetention: r.ledger.DailyRetention,
 	}
-	guard := auth.Guard{Secrets: p.Secrets, AnonymousBootstrap: !c.AuthRequired(), Refused: auth.NewRefusedCounter(reg)}
+	guard := auth.Guard{Secrets: p.Secrets, AnonymousBootstrap: c.AllowsAnonymousBootstrap(p, l.Addr()), Refused: auth.NewRefusedCounter(reg)}
 	var stores *control.Stores
 	database := &databaseWatch{}
 	if c.InMemory != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -13,9 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/app/dev"
+	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -71,6 +76,41 @@ func TestAClusterBeyondLoopbackNeedsASecret(t *testing.T) {
 			}
 			require.ErrorIs(t, err, quota.ErrInvalid)
 			assert.Regexp(t, ": "+refused+": other hosts .*--secret-file.*--insecure", err.Error())
+		})
+	}
+}
+
+func TestTheFirstTokenBeyondLoopbackNeedsTheSecret(t *testing.T) {
+	t.Parallel()
+	for flags, needsSecret := range map[string]bool{
+		"--listen=:PORT --secret=s":          true,
+		"--listen=:PORT --insecure":          false,
+		"--listen=127.0.0.1:PORT --secret=s": false,
+	} {
+		t.Run(flags, func(t *testing.T) {
+			database := testenv.Postgres(t)
+			require.NoError(t, migrations.Up(t.Context(), database))
+			port := testenv.Port(t)
+			args := strings.Fields(strings.Replace(flags, "PORT", strconv.Itoa(port), 1))
+			start(t, &app.CoordinatorConfig{}, append(args, "--gossip=127.0.0.1:0", "--postgres="+database)...)
+			url := "http://" + address(port)
+			await(t, func(c *assert.CollectT) {
+				code, text := exchange(t.Context(), http.DefaultClient, http.MethodGet, url+"/readyz", nil)
+				require.Equal(c, http.StatusOK, code, text)
+			})
+			create := func(secret string) error {
+				tokens := weirv1connect.NewTokenServiceClient(tlsClient(t, credentials.TLSFiles{}, secret), url)
+				_, err := tokens.CreateToken(t.Context(), &weirv1.CreateTokenRequest{Token: &weirv1.Token{Name: "ann", Role: "admin"}})
+				return err
+			}
+
+			err := create("")
+			if needsSecret {
+				require.ErrorContains(t, err, "weir token bootstrap")
+				err = create("s")
+			}
+
+			require.NoError(t, err)
 		})
 	}
 }

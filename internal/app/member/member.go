@@ -66,7 +66,7 @@ func (c *Settings) Register(f *pflag.FlagSet, listen, gossip string) {
 	f.BoolVar(&c.Insecure, "insecure", false, "start without a cluster secret on addresses beyond loopback; anybody who reaches them can read customers and change usage")
 	c.TLS.Register(f)
 	f.StringVar(&c.ClientAuth, "tls-client-auth", "none", "none, optional or required: verify client certificates against --tls-ca; a verified client has role caller")
-	f.StringVar(&c.Auth, "auth", "none", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret")
+	f.StringVar(&c.Auth, "auth", "none", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret on loopback too")
 }
 
 // AuthRequired reports whether callers need a token or a client certificate.
@@ -178,10 +178,7 @@ func (c *Settings) WarnIfExposed(p Protection, g *gossip.Gossip, listeners ...ne
 
 // MissingProtection lists the flags that the listeners need, because other hosts can reach them.
 func (c *Settings) MissingProtection(p Protection, localGossip bool, listeners []net.Addr) (missing []string) {
-	exposed := slices.ContainsFunc(listeners, func(a net.Addr) bool {
-		address, err := netip.ParseAddrPort(a.String())
-		return err != nil || !address.Addr().IsLoopback()
-	})
+	exposed := slices.ContainsFunc(listeners, isExposed)
 	if exposed && p.Server == nil {
 		missing = append(missing, "--tls-cert")
 	}
@@ -192,6 +189,12 @@ func (c *Settings) MissingProtection(p Protection, localGossip bool, listeners [
 		missing = append(missing, "--secret")
 	}
 	return missing
+}
+
+// isExposed reports whether other hosts can reach a listener.
+func isExposed(listener net.Addr) bool {
+	address, err := netip.ParseAddrPort(listener.String())
+	return err != nil || !address.Addr().IsLoopback()
 }
 
 // Listen opens a listener, and names the flag in an error.

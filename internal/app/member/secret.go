@@ -33,3 +33,9 @@ func (c *Settings) RequireSecret(p Protection, further ...Address) error {
 		"give all nodes and coordinators the same --secret-file, or listen on 127.0.0.1; "+
 		"if the cluster already runs without a secret, set --insecure, since adding one splits it", quota.ErrInvalid, strings.Join(exposed, ", "))
 }
+
+// AllowsAnonymousBootstrap reports whether anybody who reaches a coordinator's listener may create the first token.
+// Beyond loopback that takes the cluster secret, unless the operator runs without one.
+func (c *Settings) AllowsAnonymousBootstrap(p Protection, listener net.Addr) bool {
+	return !c.AuthRequired() && (!isExposed(listener) || p.Secrets.Primary() == "")
+}
