@@ -1,4 +1,5 @@
-// Package httpfields passes the headers of a check on to an HTTP response, and compares the names of headers.
+// Package httpfields reads attributes and costs from HTTP headers, passes the headers of a check on to a response,
+// and compares the names of headers.
 package httpfields
 
 import (
