@@ -32,7 +32,7 @@ var (
 // nodeLine finds the lines that nginx, HAProxy and Envoy need once for each node.
 var nodeLine = regexp.MustCompile(`(?m)^ *(server weir|- endpoint: .*address: weir,).*\n`)
 
-// secured returns the shipped file with the recipe for TLS and tokens.
+// secured returns the shipped file with TLS and a token.
 func (g gateway) secured(c *lab.Cluster) string {
 	config, err := harness.SecureGateway(c.Ctx, g.file, c.Read(g.file), c.CAFile, lab.CallerToken)
 	c.Must(err)

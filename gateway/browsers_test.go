@@ -10,20 +10,13 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 const pageOrigin = "https://app.example"
 
-// withOrigin lists pageOrigin in a shipped file.
-func withOrigin(t *testing.T, file, config string) string {
-	t.Helper()
-	return guide.WithRecipes(t, snippets+file, patient.Replace(config), "browsers")
-}
-
 func TestBrowsersBehindReverseProxies(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, starter(file), withOrigin(t, file, shipped(t, file)))
+		s := newSite(t, starter(file), withLines(t, file, "Browsers"))
 		s.servesPages(t)
 		s.weir.Close()
 		assertReadable(t, s.post(t, "/?cors=own", "Origin: "+pageOrigin), http.StatusOK)

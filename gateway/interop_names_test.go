@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,9 +21,10 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// Debian's nginx is too old for the recipe.
+// Debian's nginx is too old for these lines.
 func TestInteropProxiesFollowANameThatMoves(t *testing.T) {
 	t.Parallel()
+	fixedNodes := regexp.MustCompile(`server weir:8081.*;`) // nginx's
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
 		t.Run(file, func(t *testing.T) {
 			s := newBackends(t, gateway.PrivateForwardAuth)
@@ -33,7 +35,7 @@ func TestInteropProxiesFollowANameThatMoves(t *testing.T) {
 				"app:3000", s.app.address,
 				"127.0.0.11:53", dns.LocalAddr().String(),
 				"libc,none", "none", // only the test's server is asked
-			).Replace(guide.WithRecipes(t, snippets+file, shipped(t, file), "follow-dns")))
+			).Replace(guide.WithLines(t, snippets+file, fixedNodes.ReplaceAllString(shipped(t, file), ""), "Follow DNS")))
 			denied := func() bool { return s.post(t, "/").status == http.StatusTooManyRequests }
 			require.Eventually(t, denied, 30*time.Second, 100*time.Millisecond)
 

@@ -18,7 +18,7 @@ func TestInteropNewProxiesUseTLSAndNothingDeprecated(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s, ca := newSecuredBackends(t, gateway.PrivateForwardAuth)
 		group := testenv.Group(t)
-		s.connect(t, startIn(group, file), patient.Replace(withTLS(t, file, shipped(t, file), ca)))
+		s.connect(t, startIn(group, file, patient.Replace), patient.Replace(withTLS(t, file, shipped(t, file), ca)))
 		s.runSuite(t)
 
 		process, err := group.Process(file)

@@ -29,22 +29,26 @@ const (
 // for the TLS handshakes of all the others, which take seconds of CPU time.
 var crowdPatient = strings.NewReplacer(" 20s", " 200s", " 40s", " 200s", " 45s", " 210s", " 50s", " 220s", "client 30s", "client 200s")
 
-func startWithFewFiles(file string) startFunc {
+func startWithFewFiles(file string, env ...string) startFunc {
+	edits := strings.NewReplacer(
+		// nginx sets its own limit, for each worker.
+		"nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700", "processes auto", "processes 1",
+		// Caddy cannot tell why a probe has failed. The runbook states that limit.
+		"health_interval 1s", "health_interval 1h",
+	)
+	edit := func(text string) string { return edits.Replace(crowdPatient.Replace(text)) }
+
 	return func(t *testing.T, config string) proxy {
 		group := testenv.Group(t)
 		group.OpenFiles = openFiles
-		// nginx sets its own limit, for each worker.
-		return startIn(group, file)(t, strings.NewReplacer(
-			"nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700", "processes auto", "processes 1",
-		).Replace(crowdPatient.Replace(config)))
+		return startIn(group, file, func(text string) string { return edit(patient.Replace(text)) }, env...)(t, edit(config))
 	}
 }
 
-func startIn(group *harness.Group, file string) startFunc {
+// startIn runs a proxy whose includes have the shipped timeouts, unless editIncludes changes them.
+func startIn(group *harness.Group, file string, editIncludes func(string) string, env ...string) startFunc {
 	return func(t *testing.T, config string) proxy {
-		address, err := group.Proxy(t.Context(), harness.ProxyOptions{
-			File: snippets + file, Config: config, ScriptEdits: guide.PatientScript,
-		})
+		address, err := group.Proxy(t.Context(), harness.ProxyOptions{File: snippets + file, Config: config, Env: env, EditIncludes: editIncludes})
 		require.NoError(t, err)
 		return proxy{address: address, appFailure: http.StatusBadGateway}
 	}
@@ -52,12 +56,8 @@ func startIn(group *harness.Group, file string) startFunc {
 
 func TestALimitHoldsWhenTheProxyRunsOutOfConnections(t *testing.T) {
 	t.Parallel()
-	edits := strings.NewReplacer(
-		// A kept connection lets nginx reach the app when it can open no other.
-		"server app:3000;", "server app:3000; keepalive 8;", `"" close;`, `"" "";`,
-		// Caddy cannot tell why a probe has failed. The guide states that limit.
-		"health_interval 1s", "health_interval 1h",
-	)
+	// A kept connection lets nginx reach the app when it can open no other.
+	edits := strings.NewReplacer("server app:3000;", "server app:3000; keepalive 8;", `"" close;`, `"" "";`)
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newSecuredSite(t, startWithFewFiles(file), file, edits.Replace(shipped(t, file)))
 		room := wholeCrowd
@@ -74,11 +74,15 @@ func TestTheGuideQueuesClientsBeyondTheBound(t *testing.T) {
 	}
 	t.Parallel()
 	for file, room := range map[string]capacity{
-		"Caddyfile":   {clients: crowdSize, checks: 990},
-		"haproxy.cfg": {clients: 990, checks: 300}, // the recipe for TLS queues further checks
+		"Caddyfile":   {clients: crowdSize, checks: 490},
+		"haproxy.cfg": {clients: 990, checks: 300}, // with TLS, it queues further checks
 	} {
 		t.Run(file, func(t *testing.T) {
-			s := newSecuredSite(t, startWithFewFiles(file), file, withCappedConnections(t, file))
+			config := shipped(t, file)
+			if file == "haproxy.cfg" {
+				config = guide.WithLines(t, snippets+file, config, "Keep connections free for checks")
+			}
+			s := newSecuredSite(t, startWithFewFiles(file, "WEIR_MAX_CHECKS=500"), file, config)
 			connections := s.countConnections()
 
 			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t, room))
@@ -99,11 +103,6 @@ func (s *site) countConnections() *atomic.Int32 {
 		node.ServeHTTP(w, r)
 	}))
 	return &count
-}
-
-func withCappedConnections(t *testing.T, file string) string {
-	t.Helper()
-	return guide.WithRecipes(t, snippets+file, shipped(t, file), "cap-connections")
 }
 
 // capacity is how many clients a gateway accepts, and how many checks it sends, without queueing.

@@ -49,11 +49,11 @@ func (s *site) ownDenial(t *testing.T) {
 
 func TestProxiesRenderADenial(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		r := newSite(t, starter(file), withRecipes(t, file, "denial-page")).deniedWith(t, 403)
+		r := newSite(t, starter(file), withLines(t, file, "Deny with a page")).deniedWith(t, 403)
 		assert.Equal(t, []string{"text/html"}, r.header["Content-Type"])
 		assert.Contains(t, r.body, "<p>"+html.EscapeString(ownMessage)+` <a href="`+html.EscapeString(ownURL)+`">`)
 
-		r = newSite(t, starter(file), withRecipes(t, file, "denial-json")).deniedWith(t, 402)
+		r = newSite(t, starter(file), withLines(t, file, "Deny in your own JSON")).deniedWith(t, 402)
 		assert.Equal(t, []string{"application/json"}, r.header["Content-Type"])
 		assert.JSONEq(t, fmt.Sprintf(`{"error":{"message":%q}}`, ownMessage+" "+ownURL), r.body)
 	})
@@ -75,7 +75,7 @@ func TestNginxInAnExistingSite(t *testing.T) {
 		s := newSite(t, starter(file), strings.NewReplacer(
 			"listen 80;", "listen 80; add_header Strict-Transport-Security max-age=600 always;",
 			"proxy_pass http://app;", "root "+root+"; try_files $uri $uri/ /;",
-		).Replace(withOrigin(t, file, shipped(t, file))))
+		).Replace(withLines(t, file, "Browsers")))
 		for _, path := range []string{"/", "/route/of/the/page"} {
 			s.enforce(t, hourly)
 			for i, status := range []int{200, 200, 429} {
@@ -91,7 +91,8 @@ func TestNginxInAnExistingSite(t *testing.T) {
 		assert.Contains(t, s.preflight(t, pageOrigin).header, "Strict-Transport-Security")
 	})
 	t.Run("wrong passwords count", func(t *testing.T) {
-		s := newSite(t, starter(file), strings.Replace(withRecipes(t, file, "passwords"), "/etc/nginx", root, 1))
+		s := newSite(t, starter(file), strings.Replace(patient.Replace(shipped(t, file)),
+			"location @app {", "location @app { auth_basic staff; auth_basic_user_file "+root+"/htpasswd;", 1))
 		try := func(password string) int {
 			return s.post(t, "/", "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("anna:"+password))).status
 		}

@@ -81,7 +81,7 @@ func (s *site) manyInFlight(t *testing.T) {
 
 func TestOnlyTheLoginFailsClosed(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		newSite(t, starter(file), withRecipes(t, file, "fail-closed-login")).onlyLoginFailsClosed(t)
+		newSite(t, starter(file), withLines(t, file, "Fail closed for logins")).onlyLoginFailsClosed(t)
 	})
 }
 
@@ -107,7 +107,7 @@ func TestTheCapOnConnectionsComesBeforeTheCheck(t *testing.T) {
 		t.Skip("make quick installs no proxies")
 	}
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
-		config := guide.WithRecipes(t, snippets+file, shipped(t, file), "cap-per-address")
+		config := guide.WithLines(t, snippets+file, shipped(t, file), "Cap each address")
 		s := newSecuredSite(t, starter(file), file, strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(config))
 		s.enforce(t, strings.Replace(hourly, "capacity: 2", "capacity: 9", 1))
 		for range 3 {

@@ -14,11 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// TestReverseProxyGuide applies the guide's recipes to the shipped files, and runs them against real nodes.
+// TestReverseProxyGuide adds the guide's lines to the example sites, and runs them against real nodes.
 func TestReverseProxyGuide(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make quick installs no proxies")
@@ -29,8 +30,7 @@ func TestReverseProxyGuide(t *testing.T) {
 		config, policies := shipped(t, file), ""
 		for _, heading := range []string{"Free and pro plans", "Users, tenants and costs"} {
 			section := page.Section(t, heading)
-			_, recipes, _ := strings.Cut(section.Blocks(t, "sh")[0], "apply.sh nginx.conf ")
-			config = guide.WithRecipes(t, snippets+file, config, strings.Fields(recipes)...)
+			config = guide.WithLines(t, snippets+file, config, heading)
 			policies += strings.TrimPrefix(section.Blocks(t, "yaml")[0], "policies:\n")
 			t.Run(heading, func(t *testing.T) {
 				node := guide.Node(t, bin, "policies:\n"+policies)
@@ -48,7 +48,8 @@ func TestReverseProxyGuide(t *testing.T) {
 
 func TestEverySpellingOfAHostSharesItsLimit(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		newSite(t, starter(file), withRecipes(t, file, "count-by-host")).countsByHost(t)
+		newSite(t, starter(file), strings.NewReplacer("weir_cost 2", "weir_cost 1", "int(2)", "int(1)").
+			Replace(withLines(t, file, "Users, tenants and costs"))).countsByHost(t)
 	})
 }
 
@@ -65,6 +66,27 @@ func (s *site) countsByHost(t *testing.T) {
 		}
 		assert.EqualValues(t, 3, s.app.calls.Swap(0), host)
 	}
+}
+
+// withLines returns an example site with the lines of the guides' sections, and patient timeouts.
+func withLines(t *testing.T, file string, headings ...string) string {
+	t.Helper()
+	return patient.Replace(guide.WithLines(t, snippets+file, shipped(t, file), headings...))
+}
+
+func withSetting(t *testing.T, yamlFile, config, setting string) string {
+	t.Helper()
+	config, err := harness.EditYAMLGateway(yamlFile, config, setting)
+	require.NoError(t, err)
+	return config
+}
+
+func failingClosed(t *testing.T, file, config string) string {
+	t.Helper()
+	if file == "traefik.yaml" {
+		return withSetting(t, file, config, "fail-closed")
+	}
+	return guide.WithLines(t, snippets+file, config, "Fail closed")
 }
 
 const token = "0123456789abcdef"
@@ -96,7 +118,7 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		node := guide.Node(t, bin, `policies: [{ id: address, key: [ip], capacity: 1, refillPerDay: 1, onStoreFailure: local }]`, flags...)
 		config := withTLS(t, file, config, ca)
 		if file == "traefik.yaml" {
-			config = guide.WithRecipes(t, snippets+file, config, "load-balancer")
+			config = withSetting(t, file, config, "load-balancer")
 		}
 		p := start(t, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
 		for i, want := range []int{200, 200, 429, 429} {
@@ -106,7 +128,7 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		}
 	})
 	t.Run("Fail closed", func(t *testing.T) {
-		s := newSite(t, start, patient.Replace(guide.WithRecipes(t, snippets+file, config, "fail-closed")))
+		s := newSite(t, start, patient.Replace(failingClosed(t, file, config)))
 		s.enforce(t, hourly)
 		assert.Equal(t, 200, s.post(t, "/").status)
 		s.answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }))

@@ -14,7 +14,6 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -36,14 +35,13 @@ func (s *site) checkPlansInApp(t *testing.T) {
 	s.app.address = app.Listener.Addr().String()
 }
 
-func stagedSite(t *testing.T, file, config string) *site {
+func stagedSite(t *testing.T, file string) *site {
 	t.Helper()
 	s := newBackends(t, gateway.PrivateForwardAuth)
 	s.checkPlansInApp(t)
 
 	// A proxy that knows the user would charge the plan too, if it checked every policy.
-	config = strings.Replace(guide.WithRecipes(t, snippets+file, config, "plan-in-app"), "trust=listed", "trust=listed&user=ann", 1)
-	s.connect(t, starter(file), patient.Replace(config))
+	s.connect(t, starter(file), withOption(withLines(t, file, "Leave the plan to the app"), "user=ann"))
 	return s
 }
 
@@ -52,7 +50,7 @@ func TestAProxyLeavesThePlanToTheApp(t *testing.T) {
 }
 
 func leavesThePlanToTheApp(t *testing.T, file string) {
-	s := stagedSite(t, file, shipped(t, file))
+	s := stagedSite(t, file)
 	for _, step := range []struct {
 		name, path, user string
 		status           int
@@ -81,7 +79,7 @@ func TestAGatewaysAddressCheckLeavesSlotsToTheApp(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newBackends(t, gateway.PrivateForwardAuth)
 		s.holdSlotsInApp(t)
-		s.connect(t, starter(file), withRecipes(t, file, "plan-in-app"))
+		s.connect(t, starter(file), withLines(t, file, "Leave the plan to the app"))
 		s.limitsOnlyOverlappingRequests(t)
 	})
 }

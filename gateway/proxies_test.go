@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
@@ -254,14 +255,16 @@ func (s *site) refusedGateway(t *testing.T) {
 
 func TestReverseProxiesFailOpen(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, starter(file), strings.Replace(shipped(t, file), "header_timeout 5s", "header_timeout 2s", 1)) // saves time
+		quicker := strings.NewReplacer("header_timeout 5s", "header_timeout 2s") // saves time
+		s := newSite(t, startIn(testenv.Group(t), file, quicker.Replace), shipped(t, file))
 		passes := func(when string) {
 			r := s.post(t, "/v1/items?a=b", "Weir-User: admin")
 			assert.Equal(t, 200, r.status, when)
 			assert.Equal(t, "POST /v1/items?a=b hello", r.body, when)
 			assert.Empty(t, r.header["Ratelimit"], when)
+			assert.Empty(t, r.header["Retry-After"], when)
 			assert.Empty(t, r.header.Get("Saw-Weir-Headers"), when)
-			assert.Contains(t, []int{502, 503, 504}, s.post(t, "/crash").status, when) // Caddy reports the first of two failures
+			assert.Equal(t, http.StatusBadGateway, s.post(t, "/crash").status, when)
 			assert.EqualValues(t, 2, s.app.calls.Swap(0), when)
 		}
 		var checks atomic.Int32
@@ -287,7 +290,8 @@ func TestACheckThatWaitsDoesNotFailOpen(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		config := shipped(t, file)
 		require.Contains(t, config, "timeoutMs=350")
-		require.Regexp(t, `(read_timeout|header_timeout|timeout server) [25]s`, config)
+		timeouts := map[string]string{"nginx.conf": "weir/plain.conf", "Caddyfile": "weir/weir.caddy", "haproxy.cfg": file}[file]
+		require.Regexp(t, `(read_timeout|header_timeout|timeout server) [25]s`, shipped(t, timeouts))
 		s := newSite(t, starter(file), strings.Replace(patient.Replace(config), "timeoutMs=19000", "timeoutMs=350", 1))
 		s.answer(gateway.PrivateForwardAuth(waitingLimiter{limiter(t, hourly)}))
 		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))

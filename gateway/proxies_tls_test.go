@@ -22,7 +22,7 @@ func TestAProxyFailsOpenWhenTheHandshakeHangs(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newUnstartedBackends(t, gateway.PrivateForwardAuth)
 		config := withTLS(t, file, shipped(t, file), testenv.NewCA(t))
-		s.connect(t, starter(file), strings.Replace(config, "timeout connect 1s", "timeout connect 20s", 1)) // to the app
+		s.connect(t, startIn(testenv.Group(t), file, nil), strings.Replace(config, "timeout connect 1s", "timeout connect 20s", 1)) // to the app
 
 		require.Equal(t, "POST / hello", s.post(t, "/").body)
 	})
@@ -32,7 +32,6 @@ func TestTheTokenMayBeInTheFileOrTheEnvironment(t *testing.T) {
 	t.Parallel()
 	const own = "0123$4567.89abcdef" // a static token may contain what is special in a replacement
 	forCaddy := strings.ReplaceAll(own, "$", "$$")
-	variable := strings.NewReplacer("{env.WEIR_TOKEN}", `"`+forCaddy+`"`, `"%[env(WEIR_TOKEN)]"`, `'`+own+`'`)
 
 	eachProxy(t, func(t *testing.T, file string) {
 		if file == "nginx.conf" {
@@ -41,10 +40,9 @@ func TestTheTokenMayBeInTheFileOrTheEnvironment(t *testing.T) {
 		environment := map[string]string{"Caddyfile": forCaddy, "haproxy.cfg": own}[file]
 
 		for name, c := range map[string]struct{ config, placeholder, environment, token string }{
-			"in the environment":       {shipped(t, file), "CALLER_TOKEN", environment, own},
-			"in the file":              {shipped(t, file), token, "", token},
-			"newer in the file":        {shipped(t, file), token, "outdated", token},
-			"in place of the variable": {variable.Replace(shipped(t, file)), "CALLER_TOKEN", "", own},
+			"in the environment": {shipped(t, file), "CALLER_TOKEN", environment, own},
+			"in the file":        {shipped(t, file), token, "", token},
+			"newer in the file":  {shipped(t, file), token, "outdated", token},
 		} {
 			t.Run(name, func(t *testing.T) {
 				s, ca := newSecuredBackends(t, gateway.PrivateForwardAuth)
@@ -128,7 +126,7 @@ func newBackendsWithAChain(t *testing.T, protocol func(gateway.Limiter) http.Han
 	return newBackendsWithCertificate(t, protocol, dir+"/node.pem", dir+"/node.key"), patient.Replace(config)
 }
 
-// withTLS applies the recipe for TLS and tokens.
+// withTLS turns on TLS and a token.
 func withTLS(t *testing.T, file, config string, ca *testenv.CA) string {
 	t.Helper()
 	config, err := harness.SecureGateway(t.Context(), snippets+file, config, ca.File, token)

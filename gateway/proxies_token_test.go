@@ -23,7 +23,7 @@ func TestAReloadPicksUpANewToken(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s, ca := newSecuredBackends(t, gateway.PrivateForwardAuth)
 		group := testenv.Group(t)
-		s.connect(t, startIn(group, file), patient.Replace(withTLS(t, file, shipped(t, file), ca)))
+		s.connect(t, startIn(group, file, patient.Replace), patient.Replace(withTLS(t, file, shipped(t, file), ca)))
 		process, err := group.Process(file)
 		require.NoError(t, err)
 		reload := reloader(t, process, s.address)

@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,8 +20,30 @@ import (
 func TestATraceLeadsFromEachProxyToRedis(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		node := startTracedNode(t)
-		config := strings.NewReplacer("weir:8081", node.Addr, "app:3000", newEchoApp(t).address).Replace(shipped(t, file))
+		config := strings.NewReplacer("weir:8081", node.Addr, "app:3000", newEchoApp(t).address).Replace(traced(t, file))
 		expectTraces(t, startProxy(t, file, patient.Replace(config)), node)
+	})
+}
+
+// traced returns an example site that sets weir_trace.
+func traced(t *testing.T, file string) string {
+	t.Helper()
+	return strings.NewReplacer(
+		"set $weir_then @app;", "set $weir_then @app; set $weir_trace 1;",
+		"import weir\n", "import weir\nvars weir_trace 1\n",
+		"http-request lua.weir\n", "http-request set-var(txn.weir_trace) int(1)\nhttp-request lua.weir\n",
+	).Replace(shipped(t, file))
+}
+
+// A client can force sampling with traceparent.
+func TestAProxyPassesATraceOnlyIfTheSiteAsks(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
+		s.answer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { assert.Empty(t, r.Header.Get("Traceparent")) }))
+		const parent = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01"
+		assert.Equal(t, parent, s.appGets(t, "Traceparent: "+parent, "Weir-Trace: 1").Get("Traceparent"))
+
+		t.Run("no trace header makes a check fail open", newSite(t, starter(file), patient.Replace(traced(t, file))).noHeaderEscapes)
 	})
 }
 
@@ -76,16 +99,15 @@ func expectTraces(t *testing.T, p proxy, node *harness.Server) {
 type printedSpan struct {
 	Name                string
 	SpanContext, Parent struct{ TraceID, SpanID, TraceState string }
-	Attributes          []struct {
-		Key   string
-		Value struct{ Value any }
-	}
+	Attributes          []map[string]any
 }
 
 func (s printedSpan) attributes() map[string]string {
 	all := map[string]string{}
-	for _, a := range s.Attributes {
-		all[a.Key] = fmt.Sprint(a.Value.Value)
+	for _, attribute := range s.Attributes {
+		for key, value := range attribute {
+			all[key] = fmt.Sprint(value)
+		}
 	}
 	return all
 }

@@ -1,12 +1,10 @@
--- "lua.ratelimit URL" checks the request with Weir and leaves the answer in txn.weir_* for haproxy.cfg.
+-- HAProxy: load this file unchanged. See docs/guides/reverse-proxies.md.
+--
+--   http-request lua.weir [if CONDITION]   checks the request, and answers a denial
+--   http-response lua.weir_headers         adds the limit's headers to the app's response
 
-local variables = {
-  ["content-type"] = "txn.weir_type",
-  ["ratelimit-policy"] = "txn.weir_policy",
-  ["ratelimit"] = "txn.weir_state",
-  ["retry-after"] = "txn.weir_retry",
-  ["weir-detail"] = "txn.weir_detail",
-}
+local path = "http://weir/v1/forward-auth/"
+local fixed_options = "&trust=listed&plan=free&header.plan=Weir-Plan&header.tenant=Weir-Tenant&header.user=Weir-User&costHeader=Weir-Cost"
 
 -- The call must stay well within tune.bufsize and tune.http.maxhdr: an overflow looks like an outage.
 local max_bytes, max_lines = 12000, 40
@@ -15,6 +13,36 @@ local max_trace_bytes = 512
 -- This ends a call that "listen weir" never accepts. It must exceed that section's timeouts with their retries,
 -- because the HTTP client repeats a call that times out.
 local timeout_ms = 25000
+
+-- The headers of an admission, and the variables that keep them for the response.
+local limit_headers = {
+  ["ratelimit-policy"] = "txn.weir_policy",
+  ["ratelimit"] = "txn.weir_state",
+  ["ratelimit-limit"] = "txn.weir_limit",
+  ["ratelimit-remaining"] = "txn.weir_remaining",
+  ["ratelimit-reset"] = "txn.weir_reset",
+}
+
+-- setting returns the text of txn.weir_NAME, or else of proc.weir_NAME.
+local function setting(txn, name)
+  local value = txn:get_var("txn.weir_" .. name) or txn:get_var("proc.weir_" .. name)
+  return value and tostring(value)
+end
+
+local function is_on(txn, name)
+  local value = setting(txn, name)
+  return value and value ~= "0"
+end
+
+local function hyphenated(name)
+  return (name:gsub("%W", "-"))
+end
+
+-- lines returns every line of a header. HAProxy numbers them from 0.
+local function lines(received, name)
+  local header = received[name]
+  return header and table.move(header, 0, #header, 1, {})
+end
 
 -- named_headers returns the request headers that the URL's options name.
 local function named_headers(url)
@@ -27,16 +55,6 @@ local function named_headers(url)
     end
   end
   return table.move(key_headers, 1, #key_headers, #names + 1, names)
-end
-
--- lines returns every line of a header. HAProxy numbers them from 0.
-local function lines(received, name)
-  local header = received[name]
-  return header and table.move(header, 0, #header, 1, {})
-end
-
-local function hyphenated(name)
-  return (name:gsub("%W", "-"))
 end
 
 -- close_detours removes the headers with which a client could reach the app uncounted.
@@ -52,24 +70,25 @@ local function close_detours(txn, received, counted)
     spelling[hyphenated(name)] = name
   end
   for name in pairs(received) do
-    if (spelling[hyphenated(name)] or name) ~= name or name:find("^weir[^%w-]") then
+    if name:find("[^%w-]") and ((spelling[hyphenated(name)] or name) ~= name or name:find("^weir[^%w-]")) then
       txn.http:req_del_header(name)
     end
   end
 end
 
-local function describe(txn, url)
-  local received = txn.http:req_get_headers()
-  close_detours(txn, received, named_headers(url))
+-- describe returns the headers that tell Weir of the request.
+local function describe(txn, received, names)
   local forwarded = lines(received, "x-forwarded-for") or {}
   table.insert(forwarded, txn.f:src())
+  local url = txn.f:url()
+
   local headers = {
     ["x-forwarded-for"] = { table.concat(forwarded, ",") },
     ["x-forwarded-method"] = { txn.f:method() },
     -- Weir needs no query, but a # in it changes how Express reads the path.
-    ["x-forwarded-uri"] = { txn.f:url():match("^[^?]*") .. (txn.f:url():find("%?.*#") and "?#" or "") },
+    ["x-forwarded-uri"] = { url:match("^[^?]*") .. (url:find("%?.*#") and "?#" or "") },
   }
-  for _, name in ipairs(named_headers(url)) do
+  for _, name in ipairs(names) do
     headers[name] = lines(received, name)
   end
   return headers
@@ -101,37 +120,164 @@ local function add_trace(headers, txn)
   end
 end
 
-local function ask(txn, url)
-  local headers = describe(txn, url)
-  local detail = fault(headers)
-  if not detail then
-    add_trace(headers, txn)
-    return core.httpclient():get({ url = url, dst = "abns@weir", headers = headers, timeout = timeout_ms })
-  end
-  return {
-    status = 400,
-    headers = { ["content-type"] = { [0] = "application/problem+json" } },
-    body = '{"type":"/errors/invalid-request","title":"Invalid request","status":400,"detail":"' .. detail .. '","code":"INVALID_REQUEST"}',
-  }
+local function reply(status, content_type, body)
+  return { status = status, headers = { ["content-type"] = content_type }, body = body }
 end
 
-core.register_action("ratelimit", { "http-req" }, function(txn, url)
-  local answer = ask(txn, url)
-  txn:set_var("txn.weir_status", answer.status)
-  txn:set_var("txn.weir_body", answer.body)
-  for name, variable in pairs(variables) do
-    if answer.headers and answer.headers[name] then txn:set_var(variable, answer.headers[name][0]) end
+-- ask returns the node's status, body and the first line of each header.
+local function ask(txn, url, headers, traced)
+  local detail = fault(headers)
+  if detail then
+    return reply(400, "application/problem+json",
+      '{"type":"/errors/invalid-request","title":"Invalid request","status":400,"detail":"' .. detail .. '","code":"INVALID_REQUEST"}')
   end
-end, 1)
+  if traced then add_trace(headers, txn) end
+
+  local got = core.httpclient():get({ url = url, dst = "abns@weir", headers = headers, timeout = timeout_ms })
+  local answer = { status = got.status, headers = {}, body = got.body }
+  for name, values in pairs(got.headers or {}) do
+    answer.headers[name] = values[0]
+  end
+  return answer
+end
+
+local function keep(txn, answer, variables)
+  for name, variable in pairs(variables) do
+    if answer.headers[name] then txn:set_var(variable, answer.headers[name]) end
+  end
+end
 
 local max_clients
 
--- "lua.crowded" is true when the clients of all frontends leave less than a tenth of maxconn for checks.
-core.register_fetches("crowded", function(txn)
+-- A check needs a slot of the global maxconn too. crowded is true when the clients of all frontends leave less than a tenth.
+local function crowded(txn)
   max_clients = max_clients or 0.9 * core.get_info().Maxconn
   local clients = 0
   for name in pairs(core.frontends) do
     if name ~= "weir" then clients = clients + (txn.f:fe_conn(name) or 0) end
   end
   return clients > max_clients
+end
+
+-- denial returns the node's refusal in the form that the client gets.
+local function denial(txn, answer)
+  local detail, template = answer.headers["weir-detail"], setting(txn, "own_denial")
+  local refusal = reply(answer.status, answer.headers["content-type"], answer.body)
+
+  if answer.status ~= 400 and ((txn.f:req_fhdr("content-type") or "") .. ";"):find("^application/grpc[+;]") then
+    -- gRPC clients take HTTP's 429 for UNAVAILABLE, and retry.
+    refusal = reply(200, "application/grpc")
+    refusal.headers["grpc-status"] = "8"
+    refusal.headers["grpc-message"] = "Too many requests"
+  elseif detail and template then
+    refusal = reply(answer.status, setting(txn, "own_denial_type"), (template:gsub("{detail}", function() return detail end)))
+  end
+
+  for name in pairs(limit_headers) do
+    refusal.headers[name] = answer.headers[name]
+  end
+  refusal.headers["retry-after"] = answer.headers["retry-after"]
+  refusal.headers["cache-control"] = "no-store"
+  return refusal
+end
+
+local urls = {}
+
+-- url_for returns the URL for some options, and the headers that it names. A site has few different options.
+local function url_for(options)
+  if urls.options ~= options then
+    local url = path .. options .. fixed_options
+    urls = { options = options, url = url, names = named_headers(url) }
+  end
+  return urls.url, urls.names
+end
+
+-- check returns the reply with which to refuse the request, or nil.
+local function check(txn)
+  local options = setting(txn, "options")
+  if not options or not core.frontends.weir then
+    return reply(500, "text/plain", 'Weir: the settings need "set-var proc.weir_options" and "listen weir".\n')
+  end
+  if crowded(txn) then
+    return { status = 503, headers = { ["retry-after"] = "1", ["connection"] = "close" } }
+  end
+
+  local url, names = url_for(options)
+  local received = txn.http:req_get_headers()
+  close_detours(txn, received, names)
+
+  -- Weir-NAME carries the variable txn.weir_NAME, and never the client's header.
+  for name in pairs(received) do
+    if name:find("^weir%-") then txn.http:req_del_header(name) end
+  end
+  local headers = describe(txn, received, names)
+  for _, name in ipairs(names) do
+    if name:find("^weir%-") then
+      local value = setting(txn, name:sub(#"weir-" + 1))
+      headers[name] = value and { value }
+    end
+  end
+
+  local answer = ask(txn, url, headers, is_on(txn, "trace"))
+  if answer.status == 200 then
+    keep(txn, answer, limit_headers)
+  elseif answer.status >= 500 then
+    return is_on(txn, "fail_closed") and { status = 503, headers = { ["retry-after"] = "1" } } or nil
+  elseif answer.status == 401 then
+    return reply(401, "text/plain", "Weir refuses the token or address of this gateway.\n")
+  elseif answer.headers["content-type"] == "application/problem+json" then
+    return denial(txn, answer)
+  else
+    return reply(500, "text/plain", "Weir answered " .. answer.status .. "; check the options and TLS in its settings.\n")
+  end
+end
+
+core.register_action("weir", { "http-req" }, function(txn)
+  -- A frontend and its backend may both ask.
+  if txn:get_var("txn.weir_asked") then return end
+  txn:set_var("txn.weir_asked", 1)
+
+  -- After an error in an action, HAProxy would let the request pass.
+  local ok, refusal = pcall(check, txn)
+  if not ok then
+    txn:Warning("Weir: " .. tostring(refusal))
+    refusal = reply(500, "text/plain", "Weir: the check failed in ratelimit.lua. HAProxy's log has the cause.\n")
+  end
+  if not refusal then return end
+
+  local response = txn:reply({ status = refusal.status, body = refusal.body })
+  for name, value in pairs(refusal.headers) do
+    response:add_header(name, value)
+  end
+  txn:done(response)
 end)
+
+core.register_action("weir_headers", { "http-res" }, function(txn)
+  if not txn:get_var("txn.weir_state") then return end
+
+  local received = txn.http:res_get_headers()
+  for name, variable in pairs(limit_headers) do
+    local value = txn:get_var(variable)
+    if value then
+      -- The items of the two lists follow the app's own, if it sends any.
+      local is_list = name == "ratelimit" or name == "ratelimit-policy"
+      local items = is_list and lines(received, name) or {}
+      table.insert(items, value)
+      txn.http:res_set_header(name, table.concat(items, ", "))
+      txn:unset_var(variable)
+    end
+  end
+end)
+
+-- A haproxy.cfg of 0.11.0 or older calls these two, and answers from txn.weir_* by its own rules.
+core.register_fetches("crowded", crowded)
+core.register_action("ratelimit", { "http-req" }, function(txn, url)
+  local names, received = named_headers(url), txn.http:req_get_headers()
+  close_detours(txn, received, names)
+
+  local answer = ask(txn, url, describe(txn, received, names), true)
+  txn:set_var("txn.weir_status", answer.status)
+  txn:set_var("txn.weir_body", answer.body)
+  keep(txn, answer, limit_headers)
+  keep(txn, answer, { ["content-type"] = "txn.weir_type", ["retry-after"] = "txn.weir_retry", ["weir-detail"] = "txn.weir_detail" })
+end, 1)

@@ -28,7 +28,7 @@ func SharedAddresses(shared func() map[string][]string, index func() *quota.Inde
 			f.notice("shared-address", fmt.Sprintf("policy %s keeps denying, and nearly all of its checks have %s", id, describeAddresses(addresses, secrets)),
 				"if that is a load balancer or proxy, all its clients share a limit, and a block would deny them all; make it send X-Forwarded-For; "+
 					"behind nginx, Caddy, HAProxy or Traefik, "+trustRemedy(listed, addresses, secrets[block.AddressAttribute])+"; "+
-					"Traefik also needs the recipe load-balancer; in Envoy, raise xff_num_trusted_hops; "+
+					"Traefik also needs trustForwardHeader; in Envoy, raise xff_num_trusted_hops; "+
 					"in middleware, add it to the trusted proxies; see docs/runbook.md#weirsharedaddress")
 			all = append(all, f.concerning(id)...)
 		}

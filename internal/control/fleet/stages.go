@@ -35,6 +35,6 @@ func doubleCharges(nodes []*weirv1.Traffic, window string) []*weirv1.Hint {
 	return []*weirv1.Hint{{Message: fmt.Sprintf(
 		"%d checks %s had the stage plan, but %d had the stage address and %d had none; "+
 			"if a gateway checks the same requests without a stage, they are charged twice; "+
-			"apply the recipe plan-in-app, or have the gateway send weir.stage=address",
+			"have the gateway send weir.stage=address",
 		plan, window, address, unstaged)}}
 }

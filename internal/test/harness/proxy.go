@@ -3,6 +3,7 @@ package harness
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,8 +19,8 @@ type ProxyOptions struct {
 	Config string
 	// Env is added to the environment.
 	Env []string
-	// ScriptEdits are pairs of old and new text in HAProxy's ratelimit.lua.
-	ScriptEdits []string
+	// EditIncludes changes the text of ratelimit.lua and of each file in the folder weir, unless it is nil.
+	EditIncludes func(string) string
 }
 
 // TraefikRoutes is what users add to the shipped middlewares, and a route that shows when they are loaded.
@@ -50,38 +51,38 @@ func (g *Group) Proxy(ctx context.Context, o ProxyOptions) (addr string, err err
 		return "", err
 	}
 	program := Program{Name: name, Dir: dir, Env: append(append(inheritedEnv(), "HOME="+dir), o.Env...)}
-	files := map[string]string{name: o.Config}
+	files, err := o.includes()
+	if err != nil {
+		return "", err
+	}
+	files[name] = o.Config
+
 	var edits []string
 	switch name {
 	case "nginx.conf":
 		program.Args = []string{"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid; user nobody nogroup;", "-p", ".", "-c", name}
 		program.KillSignal = syscall.SIGINT
-		edits = []string{"listen 80;", "listen " + addr + ";", "http {", "http { access_log off;"}
+		edits = []string{"listen 80;", "listen " + addr + ";", "listen 80 ", "listen " + addr + " ", "http {", "http { access_log off;"}
 		if err := os.MkdirAll(filepath.Join(dir, "var/tmp/nginx"), 0o700); err != nil { // for conda-forge's build
 			return "", err
 		}
 	case "Caddyfile":
 		program.Args = []string{"caddy", "run", "--adapter", "caddyfile", "--config", name}
-		edits = []string{":80 {", fmt.Sprintf(":%d {\nbind 127.0.0.1", port), "servers {", "admin off\nservers {"}
+		edits = []string{":80 {", fmt.Sprintf(":%d {\nbind 127.0.0.1", port), "unix/@weir", fmt.Sprint("unix/@weir-", port)}
+		files[name] = withoutCaddyAdmin(o.Config)
 	case "haproxy.cfg":
 		program.Args = []string{"haproxy", "-db", "-f", name}
 		edits = []string{"bind :80", "bind " + addr, "abns@weir", "abns@" + addr}
-		script, err := os.ReadFile(filepath.Join(filepath.Dir(o.File), "ratelimit.lua"))
-		if err != nil {
-			return "", err
-		}
-		files["ratelimit.lua"] = strings.NewReplacer(o.ScriptEdits...).Replace(string(script))
 	case "traefik.yaml":
 		program.Args = []string{"traefik", "--configFile=static.yaml"}
 		files["static.yaml"] = fmt.Sprintf(traefikStatic, addr)
 	default:
 		return "", fmt.Errorf("no proxy reads %s; use nginx.conf, Caddyfile, haproxy.cfg or traefik.yaml", name)
 	}
-	for file, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.NewReplacer(edits...).Replace(text)), 0o600); err != nil {
-			return "", err
-		}
+	if err := writeEdited(dir, files, strings.NewReplacer(edits...)); err != nil {
+		return "", err
 	}
+
 	p, err := g.Start(program)
 	if err != nil {
 		return "", err
@@ -94,4 +95,46 @@ func (g *Group) Proxy(ctx context.Context, o ProxyOptions) (addr string, err err
 		return addr, p.AwaitAnswer(ctx, addr, "ready?\r\n")
 	}
 	return addr, p.AwaitListener(ctx, addr)
+}
+
+// includes returns the files that the shipped ones load, by their paths from the same folder.
+func (o ProxyOptions) includes() (map[string]string, error) {
+	folder := os.DirFS(filepath.Dir(o.File))
+	paths, err := fs.Glob(folder, "weir/*")
+	if err != nil {
+		return nil, err
+	}
+
+	files := map[string]string{}
+	for _, path := range append(paths, "ratelimit.lua") {
+		text, err := fs.ReadFile(folder, path)
+		if err != nil {
+			return nil, err
+		}
+		files[path] = string(text)
+		if o.EditIncludes != nil {
+			files[path] = o.EditIncludes(files[path])
+		}
+	}
+	return files, nil
+}
+
+// withoutCaddyAdmin turns off the admin endpoint, whose port two processes cannot share.
+func withoutCaddyAdmin(config string) string {
+	if before, after, found := strings.Cut("\n"+config, "\n{\n"); found {
+		return before + "\n{\nadmin off\n" + after
+	}
+	return "{\nadmin off\n}\n" + config
+}
+
+func writeEdited(dir string, files map[string]string, edits *strings.Replacer) error {
+	if err := os.Mkdir(filepath.Join(dir, "weir"), 0o700); err != nil {
+		return err
+	}
+	for file, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(edits.Replace(text)), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -107,9 +107,11 @@ func (c *company) startApp(ca *testenv.CA) (address string) {
 func (c *company) startNginx(ca *testenv.CA, app string) {
 	t := c.t
 	const file = root + "deploy/gateways/nginx.conf"
-	config := guide.WithRecipes(t, file, string(guide.Read(t, file)), "tls", "plan-in-app")
+	config := guide.WithLines(t, file, string(guide.Read(t, file)), "Leave the plan to the app")
+	config, err := harness.SecureGateway(t.Context(), file, config, ca.File, c.newToken("nginx", "caller"))
+	require.NoError(t, err)
 
-	filled := strings.NewReplacer("/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", c.newToken("nginx", "caller"), "weir:8081", c.node, "app:3000", app)
+	filled := strings.NewReplacer("weir:8081", c.node, "app:3000", app)
 	c.frontend = guide.Proxy(t, file, filled.Replace(guide.Patient.Replace(config)))
 }
 

@@ -1,0 +1,238 @@
+package gateway_test
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+const perUser = `policies: [{ id: user, key: user, onMissingKey: deny, limit: 2/day, onStoreFailure: local }]`
+
+func withOption(config, option string) string {
+	return strings.Replace(config, "timeoutMs=", option+"&timeoutMs=", 1)
+}
+
+func needProxies(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("make quick installs no proxies")
+	}
+}
+
+func TestTheGuideQuotesTheSettingsOfTheExampleSites(t *testing.T) {
+	page := guide.Read(t, "../docs/guides/reverse-proxies.md")
+	nginx := page.Section(t, "nginx").Blocks(t, "nginx")
+	comments := regexp.MustCompile(`(?m)^\s*# .*$`)
+	words := func(text string) string {
+		return strings.Join(strings.Fields(comments.ReplaceAllString(text, "")), " ")
+	}
+
+	for file, quotes := range map[string][]string{
+		"nginx.conf":  nginx[:2],
+		"Caddyfile":   page.Section(t, "Caddy").Blocks(t, "caddyfile")[:1],
+		"haproxy.cfg": page.Section(t, "HAProxy").Blocks(t, "haproxy"),
+	} {
+		for _, quote := range quotes {
+			assert.Contains(t, words(shipped(t, file)), words(quote))
+		}
+	}
+}
+
+func TestTheGuidesLinesWorkTogether(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		config := guide.WithLines(t, snippets+file, shipped(t, file),
+			"Several nodes", "Free and pro plans", "Browsers", "Deny in your own JSON", "Send another attribute", "Fail closed for logins")
+		s := newSecuredSite(t, starter(file), file, strings.ReplaceAll(config, "weir-2:8081", "weir:8081"))
+
+		node := &recordingLimiter{}
+		s.answer(s.protocol(node))
+		s.appGets(t, "X-Api-Key: key-of-acme", "Weir-Team: red")
+		assert.Subset(t, node.attributes(t), map[string]string{"plan": "pro", "team": "blue"})
+
+		s.enforce(t, hourly)
+		s.onlyLoginFailsClosed(t)
+	})
+}
+
+// Scripts that follow the guide of 0.11.0 run this line on the example site.
+func TestSedChangesTheKeysHeader(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(withLines(t, file, "Free and pro plans")), 0o600))
+		runIn(t, dir, `sed -i.bak 's/X-Api-Key/Authorization/g; s/http_x_api_key/http_authorization/g' `+file)
+		s := newSite(t, starter(file), string(guide.Read(t, filepath.Join(dir, file))))
+
+		assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-acme"))
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-anna", "X-Api-Key: key-of-acme"))
+		assert.Equal(t, "Bearer key-of-ben", s.appGets(t, "Authorization: Bearer key-of-ben").Get("Authorization"))
+	})
+}
+
+func TestTheScriptServesAnOlderHAProxyFile(t *testing.T) {
+	needProxies(t)
+	s := newSite(t, starter("haproxy.cfg"), patient.Replace(string(guide.Read(t, "testdata/haproxy-0.11.0.cfg"))))
+	s.runSuite(t)
+
+	s.enforce(t, generous)
+	s.offersNoTunnelForRequests(t)
+	s.passesOneSpelling(t)
+}
+
+func TestAProxyDeliversTheOlderHeaders(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), withOption(patient.Replace(shipped(t, file)), "legacy=true"))
+		for _, remaining := range []string{"1", "0", "0"} {
+			r := s.post(t, "/")
+			assert.Equal(t, []string{remaining}, r.header["Ratelimit-Remaining"], r.status)
+			assert.Equal(t, []string{"1"}, r.header["Ratelimit-Limit"], r.status)
+			assert.Len(t, r.header["Ratelimit-Reset"], 1, r.status)
+		}
+	})
+}
+
+func TestADeniedGRPCCallIsResourceExhausted(t *testing.T) {
+	overHTTP2 := strings.NewReplacer(
+		"listen 80;", "listen 80 http2;", "proxy_pass http://app;", "grpc_pass app;",
+		"import weir/weir.caddy", "{\nservers {\nprotocols h1 h2c\n}\n}\nimport weir/weir.caddy", "reverse_proxy app:", "reverse_proxy h2c://app:",
+		"server app app:3000", "server app app:3000 proto h2",
+	)
+	eachProxy(t, func(t *testing.T, file string) {
+		service := grpc.NewServer()
+		grpc_health_v1.RegisterHealthServer(service, health.NewServer())
+		app := httptest.NewUnstartedServer(service)
+		app.Config.Protocols = &http.Protocols{}
+		app.Config.Protocols.SetUnencryptedHTTP2(true)
+		app.Start()
+		t.Cleanup(app.Close)
+
+		s := newBackends(t, gateway.PrivateForwardAuth)
+		s.app.address = app.Listener.Addr().String()
+		s.connect(t, starter(file), overHTTP2.Replace(patient.Replace(shipped(t, file))))
+
+		conn, err := grpc.NewClient(s.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		require.NoError(t, err)
+		defer conn.Close()
+		for _, want := range []codes.Code{codes.OK, codes.OK, codes.ResourceExhausted} {
+			_, err := grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
+			assert.Equal(t, want, status.Code(err), err)
+		}
+	})
+}
+
+func basic(user, password string) string {
+	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+}
+
+func TestAProxyCountsByTheUserOfItsLogin(t *testing.T) {
+	login := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		user, password, _ := r.BasicAuth()
+		w.Header().Set("X-Auth-Request-User", user)
+		if password != "right" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	t.Cleanup(login.Close)
+	ownLogin := strings.NewReplacer(
+		"listen 80;", `listen 80; location = /oauth2/auth { proxy_pass `+login.URL+`; proxy_pass_request_body off; proxy_set_header Content-Length ""; }`,
+		"login:4180", login.Listener.Addr().String(),
+		"frontend web", "userlist staff\nuser ann insecure-password right\nuser bob insecure-password right\nfrontend web",
+	)
+
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), ownLogin.Replace(withLines(t, file, "Count by the signed-in user")))
+		s.enforce(t, perUser)
+
+		assert.Equal(t, []int{401, 401, 401}, s.statuses(t, 3, "/", basic("bob", "wrong")))
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", basic("ann", "right"), "X-Auth-Request-User: bob", "Weir-User: bob"))
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", basic("bob", "right")))
+	})
+}
+
+func TestHAProxyCountsByAClaim(t *testing.T) {
+	needProxies(t)
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	require.NoError(t, err)
+	public, err := x509.MarshalPKIXPublicKey(key.Public())
+	require.NoError(t, err)
+	issuer := filepath.Join(t.TempDir(), "issuer.pem")
+	require.NoError(t, os.WriteFile(issuer, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}), 0o600))
+
+	encode := base64.RawURLEncoding.EncodeToString
+	bearer := func(user string, life time.Duration) string {
+		text := encode([]byte(`{"alg":"RS256"}`)) + "." + encode(fmt.Appendf(nil, `{"sub":%q,"exp":%d}`, user, time.Now().Add(life).Unix()))
+		digest := sha256.Sum256([]byte(text))
+		signature, err := rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest[:])
+		require.NoError(t, err)
+		return "Authorization: Bearer " + text + "." + encode(signature)
+	}
+
+	const file = "haproxy.cfg"
+	s := newSite(t, starter(file), strings.Replace(withLines(t, file, "Count by a claim of a JWT"), "/etc/haproxy/issuer.pem", issuer, 1))
+	s.enforce(t, perUser)
+
+	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", bearer("ann", time.Hour)))
+	assert.Equal(t, 429, s.post(t, "/", bearer("ann", 2*time.Hour)).status, "a new token has the same limit")
+	assert.Equal(t, 200, s.post(t, "/", bearer("bob", time.Hour)).status)
+	assert.Equal(t, 401, s.post(t, "/", bearer("bob", -time.Hour)).status, "expired")
+	assert.Equal(t, 401, s.post(t, "/", bearer("bob", time.Hour)+"AAAA").status, "forged")
+}
+
+func TestAMisplacedLineAnswers500(t *testing.T) {
+	needProxies(t)
+	for name, c := range map[string]struct{ file, old, own, cause string }{
+		"no named location":         {"nginx.conf", "set $weir_then @app;", "", "set weir_then"},
+		"an if in the first half":   {"nginx.conf", "set $weir_then @app;", "set $weir_then @app; if ($request_method = POST) { set $a 1; }", ""},
+		"a rule above the settings": {"nginx.conf", "include weir/server.conf;", "if ($uri != /) { return 204; } include weir/server.conf;", "first in the server"},
+		"a wrong option in nginx":   {"nginx.conf", "keyHeader=X-Api-Key", "keyHeader=a,b", "check the options"},
+		"a wrong option in HAProxy": {"haproxy.cfg", "keyHeader=X-Api-Key", "keyHeader=a@b", "check the options"},
+		"no options in HAProxy":     {"haproxy.cfg", "proc.weir_options", "proc.other", "proc.weir_options"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, starter(c.file), strings.Replace(patient.Replace(shipped(t, c.file)), c.old, c.own, 1))
+			r := s.post(t, "/")
+
+			assert.Equal(t, http.StatusInternalServerError, r.status)
+			assert.Contains(t, r.body, c.cause)
+			assert.Zero(t, s.app.calls.Load())
+		})
+	}
+}
+
+func TestARequestThatMeetsTwoChecksIsChargedOnce(t *testing.T) {
+	twice := strings.NewReplacer(
+		"location @app {", "location @app { set $weir_then @inner; include weir/check.conf; } location @inner {",
+		"reverse_proxy app:3000", "handle {\nimport weir\nreverse_proxy app:3000\n}",
+		"option forwardfor", "http-request lua.weir\nhttp-response lua.weir_headers",
+	)
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), twice.Replace(patient.Replace(shipped(t, file))))
+
+		assert.Equal(t, []string{`"free";r=1;t=3600`}, s.post(t, "/", "Weir-Asked: 1").header["Ratelimit"])
+		assert.Equal(t, []int{200, 429}, s.statuses(t, 2, "/", "Weir-Asked: 1"))
+	})
+}
