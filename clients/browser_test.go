@@ -131,7 +131,7 @@ func TestInteropSinglePageApp(t *testing.T) {
 	listed := servePage(t, apis, unlisted.URL+"/page.html")
 	origin := listed.URL
 
-	config := guide.WithRecipes(t, "../deploy/gateways/nginx.conf", string(shippedNginx(t)), "browsers")
+	config := guide.WithLines(t, "../deploy/gateways/nginx.conf", string(shippedNginx(t)), "Browsers")
 	client := patientNode{weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)}
 	serveProxies := func(suffix string, own map[string]string) {
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -157,7 +157,7 @@ func TestInteropUnixSocket(t *testing.T) {
 				return conn.Close()
 			}))
 			require.NoError(t, os.Chmod(socket, 0o666))
-			nginx := startNginx(t, shippedNginx(t).Replace("auth_request /weir;", ""), node, "unix:"+socket)
+			nginx := startNginx(t, shippedNginx(t).Replace("include weir/check.conf;", "try_files /none @app;"), node, "unix:"+socket)
 			assert.Regexp(t, `^200 "client"`, curl(t, "-H", "X-Forwarded-For: 198.51.100.7", nginx+"/reports"))
 		})
 	}

@@ -170,11 +170,11 @@ func startEnvoy(t *testing.T, nodes []*harness.Server, app string) (address stri
 	return envoy.Addr
 }
 
-// startProxy runs a shipped file with the recipe for several nodes.
+// startProxy runs an example site with the lines for several nodes.
 func startProxy(t *testing.T, file string, nodes []*harness.Server, app string) (address string) {
 	t.Helper()
 	addresses := strings.NewReplacer("weir:8081", nodes[0].Addr, "weir-2:8081", nodes[1].Addr, "app:3000", app)
-	config := guide.WithRecipes(t, "../deploy/gateways/"+file, string(patientGateway(t, file)), "several-nodes")
+	config := guide.WithLines(t, "../deploy/gateways/"+file, string(patientGateway(t, file)), "Several nodes")
 	return guide.Proxy(t, "../deploy/gateways/"+file, addresses.Replace(config))
 }
 
