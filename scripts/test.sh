@@ -32,7 +32,7 @@ simulations=(./regional ./internal/test/lives)
 # These start first, so that none of them runs alone at the end.
 slowest=(./internal/app ./cmd/weir ./embedded/inprocess ./lua ./gateway ./usage ./middleware ./migrations)
 # Their tests drive programs in other processes, where the race detector cannot see.
-outside=(./cmd/weir ./gateway ./examples ./examples/openai ./internal/test/month ./migrations)
+outside=(./cmd/weir ./gateway ./examples ./examples/openai ./internal/test/month ./internal/test/sites ./migrations)
 
 module=$(go list -m)
 
