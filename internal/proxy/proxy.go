@@ -110,11 +110,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.chain.ServeHTTP(w, r)
 }
 
-// screen refuses the requests that cannot be counted as the app would read them, and reads the attributes of the others.
+// screen refuses the requests that cannot be counted as the app would read them.
+// Of the others, it reads the attributes, and removes the headers that the app must not get.
 func (p *Proxy) screen(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		x := exchangeIn(r.Context())
 		err := checkTarget(r)
-		if x := exchangeIn(r.Context()); err == nil && x.peer.listed && len(p.config.AttributeHeaders) > 0 {
+		if err == nil && x.peer.listed && len(p.config.AttributeHeaders) > 0 {
 			x.attributes = map[string]string{}
 			maps.Copy(x.attributes, p.config.Attributes)
 			err = httpfields.ReadAttributes(x.attributes, r.Header, p.config.AttributeHeaders)
@@ -124,6 +126,7 @@ func (p *Proxy) screen(next http.Handler) http.Handler {
 			headers.Invalid(err.Error()).Write(w)
 			return
 		}
+		p.guarded.clean(r.Header, x.peer.listed)
 		next.ServeHTTP(w, r)
 	})
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/model/httpfields"
 )
 
 // peer is the other end of a caller's connection.
@@ -65,72 +67,38 @@ func guardHeaders(c Config) guardedHeaders {
 
 // passes reports whether the app may get a header from a peer that is listed, or from another.
 func (g guardedHeaders) passes(name string, listed bool) bool {
-	alike := func(guarded string) bool { return len(name) == len(guarded) && startsLike(name, guarded) }
+	imitated := func(guarded string) bool { return httpfields.LooksLike(name, guarded) }
 
 	switch {
 	case slices.Contains(g.keys, name):
 		return true
-	case startsLike(name, "Weir-"), slices.ContainsFunc(g.keys, alike):
+	case httpfields.StartsLike(name, "Weir-"), slices.ContainsFunc(g.keys, imitated), slices.ContainsFunc(g.attributes, imitated):
 		return false
-	case slices.ContainsFunc(g.attributes, alike):
-		return listed && slices.Contains(g.attributes, name)
-	case name == "Forwarded", startsLike(name, "X-Forwarded-"):
-		return listed && !strings.ContainsFunc(name, func(r rune) bool { return r != '-' && fold(byte(r)) == '-' })
+	case slices.Contains(g.attributes, name):
+		return listed
+	case name == "Forwarded", httpfields.StartsLike(name, "X-Forwarded-"):
+		return listed && !strings.ContainsAny(name, "_.!#$%&'*+^`|~") // the other punctuation that a name can have
 	}
 	return true
 }
 
-// cleanTrailer removes all guarded names, since some servers merge trailers into the headers.
+func (g guardedHeaders) clean(h http.Header, listed bool) {
+	maps.DeleteFunc(h, func(name string, _ []string) bool { return !g.passes(name, listed) })
+}
+
+// cleanTrailer removes the keys too, since some servers merge trailers into the headers.
 func (g guardedHeaders) cleanTrailer(trailer http.Header) {
-	for name := range trailer {
-		if !g.passes(name, false) || slices.Contains(g.keys, name) {
-			delete(trailer, name)
-		}
+	g.clean(trailer, false)
+	for _, name := range g.keys {
+		delete(trailer, name)
 	}
-}
-
-// startsLike is strings.HasPrefix for a server that ignores case, and reads all punctuation alike.
-func startsLike(name, prefix string) bool {
-	if len(name) < len(prefix) {
-		return false
-	}
-	for i := range len(prefix) {
-		if fold(name[i]) != fold(prefix[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-func fold(c byte) byte {
-	switch {
-	case 'A' <= c && c <= 'Z':
-		return c + 'a' - 'A'
-	case 'a' <= c && c <= 'z', '0' <= c && c <= '9':
-		return c
-	}
-	return '-'
 }
 
 // rewrite makes the request to the app.
 func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	r.Out.URL = target(x.proxy.config.App, r.In.URL)
-
-	h := r.Out.Header
-	for name := range h {
-		if !x.proxy.guarded.passes(name, x.peer.listed) {
-			delete(h, name)
-		}
-	}
-	x.peer.setForwarding(h, r.In)
-	propagation.TraceContext{}.Inject(r.Out.Context(), propagation.HeaderCarrier(h)) // only while tracing is on
-
-	// Later requests would use an h2c tunnel, and pass uncounted.
-	if strings.Contains(strings.ToLower(h.Get("Upgrade")), "h2c") {
-		h.Del("Upgrade")
-		h.Del("Connection")
-		h.Del("Http2-Settings")
-	}
+	x.peer.setForwarding(r.Out.Header, r.In)
+	propagation.TraceContext{}.Inject(r.Out.Context(), propagation.HeaderCarrier(r.Out.Header)) // only while tracing is on
 
 	// The server fills in this map at the end of the body, so a copy would stay empty.
 	r.Out.Trailer = r.In.Trailer
