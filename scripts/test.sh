@@ -65,6 +65,7 @@ need_programs() {
 	need curl curl
 	need jq jq
 	need python3 python3
+	need php php-cli
 }
 
 # compile [FLAG...] PACKAGE... compiles tests ahead of their run, so that the compiler does not

@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,6 +40,9 @@ func TestManual(t *testing.T) {
 		page := dev.localise(t, guide.Read(t, "../../README.md"))
 		// A reader types more slowly than a key travels to the nodes.
 		const known = "for _ in {1..300}; do WEIR_SERVER=http://NODE weir explain apiKey=sk_123 | grep -q hobby && break; sleep 0.1; done; "
+		app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		defer app.Close()
+		page = dev.startProxy(t, page, "Example", app.Listener.Addr().String())
 		page.Replace("$ curl", "$ "+strings.Replace(known, "NODE", dev.address(1), 1)+"curl").Run(t, dev.env...)
 		inCheckout(t, "weir policy diff -f "+dev.policyFile, dev.env...)
 	})
@@ -83,6 +87,7 @@ func TestManual(t *testing.T) {
 		dev.run(t, dev.localise(t, page), "Add the policies", "Wait in a shell")
 	})
 	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
+	t.Run("proxy", func(t *testing.T) { runProxyGuide(t, dev) })
 	t.Run("runbook", func(t *testing.T) { runRunbook(t, dev) })
 	t.Run("top-up behind a proxy", func(t *testing.T) { runProxyTopUp(t, dev) })
 }

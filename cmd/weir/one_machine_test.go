@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -36,7 +35,7 @@ type machine struct {
 func newMachine(t *testing.T) (*machine, *harness.Postgres) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("needs PostgreSQL, Redis and nginx")
+		t.Skip("needs PostgreSQL and Redis")
 	}
 	m := &machine{Group: testenv.Group(t), node: testenv.Address(t), frontend: testenv.Address(t)}
 	postgres, err := m.Postgres(t.Context(), harness.Host{})
@@ -50,7 +49,7 @@ func newMachine(t *testing.T) (*machine, *harness.Postgres) {
 		"WEIR_COORDINATOR_LISTEN=" + port(m.coordinator), "WEIR_COORDINATOR_GOSSIP=" + port(m.gossip),
 	}
 	m.page = guide.Read(t, "../../docs/guides/one-machine.md").Replace(
-		"postgres://weir@localhost/weir", "'"+postgres.URL+"'", "http://localhost/", "http://"+m.frontend+"/",
+		"postgres://weir@localhost/weir", "'"+postgres.URL+"'", "http://localhost:8000/", "http://"+m.frontend+"/",
 		"/min,", "/hour,",
 		"policies.yaml", filepath.Join(m.Dir, "policies.yaml"), "customers.csv", filepath.Join(m.Dir, "customers.csv"))
 	return m, postgres
@@ -124,26 +123,28 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	plans.Run(t, m.shell...)
 	m.awaitLook(t, weir, m.node, "key-of-acme", 1_000_000)
 
+	front := m.page.Section(t, "Put the proxy in front")
+	proxy := m.runProxy(t, "proxy", front.Blocks(t, "sh")[0])
+	defer proxy.Stop()
+	front.Run(t, m.shell...)
+
+	// The two calls above have used up anna's limit, so this one is denied as hers, and adds no usage.
+	answer, err := m.output(t.Context(), "curl -si -H 'Authorization: Bearer key-of-anna' http://"+m.frontend+"/items")
+	require.NoError(t, err)
+	assert.Contains(t, answer, `"free";r=0`)
+	m.page.Section(t, "Change a plan").Replace("sleep 1;", "until WEIR_SERVER=http://"+m.node+" weir explain customer=anna | grep -q pro-monthly; do sleep 0.1; done;").Run(t, m.shell...)
+}
+
+// runProxy starts a command line of weir proxy before a new app, and waits until it listens.
+func (m *machine) runProxy(t *testing.T, name, command string) *harness.Process {
+	t.Helper()
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
 	t.Cleanup(app.Close)
-	config := guide.Read(t, "../../deploy/gateways/nginx.conf").Replace(
-		"weir:8081", m.node, "app:3000", app.Listener.Addr().String(), "listen 80;", "listen "+m.frontend+";", "http {", "http { access_log off;")
-	startNginx := func(address, edit string) {
-		nginx := exec.CommandContext(t.Context(), "bash", "-ec", edit+"\nexec nginx -e stderr -g 'daemon off; pid nginx.pid;' -p . -c nginx.conf")
-		nginx.Dir = t.TempDir()
-		require.NoError(t, os.WriteFile(filepath.Join(nginx.Dir, "nginx.conf"), []byte(strings.ReplaceAll(guide.Patient.Replace(string(config)), m.frontend, address)), 0o600))
-		guide.Serve(t, nginx, address)
-	}
-	startNginx(m.frontend, "")
-	front := m.page.Section(t, "Put nginx in front")
-	front.Run(t, m.shell...)
-	bearer := testenv.Address(t)
-	startNginx(bearer, front.Blocks(t, "sh")[0])
-	// The two calls above have used up anna's limit, so this one is denied as hers, and adds no usage.
-	answer, err := exec.CommandContext(t.Context(), "curl", "-si", "-H", "Authorization: Bearer key-of-anna", "http://"+bearer+"/items").Output()
-	require.NoError(t, err)
-	assert.Contains(t, string(answer), `"free";r=0`)
-	m.page.Section(t, "Change a plan").Replace("sleep 1;", "until WEIR_SERVER=http://"+m.node+" weir explain customer=anna | grep -q pro-monthly; do sleep 0.1; done;").Run(t, m.shell...)
+
+	local := strings.NewReplacer(":8000", m.frontend, "http://localhost:3000", app.URL, "localhost:8081", m.node)
+	proxy := m.run(t, name, local.Replace(command), "WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_SHUTDOWN_DELAY=0s")
+	require.NoError(t, proxy.AwaitListener(t.Context(), m.frontend))
+	return proxy
 }
 
 func TestServeRefusesMistakes(t *testing.T) {

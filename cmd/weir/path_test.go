@@ -42,7 +42,7 @@ func (m *machine) followPath(t *testing.T, weir *harness.Process, postgres *harn
 		"eu-west --redis localhost:6379", "eu-west --redis $SECOND_REDIS", "localhost:6379", redis.Addr,
 		"127.0.0.1:8080", m.coordinator, "m1.example:8080", m.coordinator, "m1.example:7946", m.gossip,
 		"127.0.0.1:8081", m.node, "m1.example:8081", m.node, "m2.example:8081", r.node2,
-		"0.0.0.0", "127.0.0.1", "scp ", "cp ", "m1.example:weir/", "../", "300ms", "2s",
+		"localhost:8000", m.frontend, "0.0.0.0", "127.0.0.1", "scp ", "cp ", "m1.example:weir/", "../", "300ms", "2s",
 	}
 	m.shell = append(m.shell, "BASH_ENV="+r.profile)
 	r.remember(fmt.Sprintf("cd %q\n", m.Dir))
@@ -85,7 +85,6 @@ func (r *pathReader) restart(name, serve string) {
 	require.NoError(r.t, r.weir.AwaitURL(r.t.Context(), "https://"+r.coordinator+"/readyz"))
 }
 
-// turnOnTLS leaves out nginx, which the test of Compose connects.
 func (r *pathReader) turnOnTLS() {
 	t := r.t
 	page := r.read("security.md")
@@ -97,6 +96,7 @@ func (r *pathReader) turnOnTLS() {
 
 	r.remember(block("Check the protection"))
 	r.await("weir explain probe=1 --server $NODE --token-file gateway.token", "allowed")
+	r.runProxy(t, "protected-proxy", block("Connect the proxy"))
 	page.Section(t, "Check the protection").Run(t, r.shell...)
 }
 
