@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# The CPU and latency of weir proxy beside those of nginx, and its memory with open streams.
+# Prints tables of docs/benchmarks.md; takes three minutes. Linux only, with a ulimit -n of 20,000.
+#
+#	FOR=5s      the duration of each pass
+#	RUNS=5      how often each set-up is measured
+#	RATE=1000   requests a second while the latency is measured
+cd "$(dirname "$0")/.."
+export DEADLINE=${DEADLINE:-250ms}
+. chaos/processes.sh
+need nginx nginx-light
+need wrk wrk
+
+machine
+experiment proxy
