@@ -16,11 +16,8 @@ import (
 
 // read returns a page whose commands need no root, and stay in the project's folder.
 func (p *composeProject) read(path string) guide.Page {
-	recipes, err := filepath.Abs("../../deploy/gateways/recipes")
-	require.NoError(p.t, err)
-
 	return guide.Read(p.t, "../../docs/"+path).Replace(
-		"sudo ", "", "-o 65532 ", "", "/etc/nginx/", "", "deploy/gateways/recipes", recipes,
+		"sudo ", "", "-o 65532 ", "", "/etc/nginx/", "",
 		"/etc/weir/keys", p.Dir+"/etc/weir/keys", "/etc", p.Dir+"/etc", "/keys", p.Dir+"/etc/weir/keys",
 		"scp ", "cp ", "old.example:weir/", "old/", "127.0.0.1:8080", p.coordinator, "127.0.0.1:8081", p.node)
 }
@@ -96,5 +93,5 @@ func (p *composeProject) moveWithTLS(nginx string) {
 	p.do(strings.Join(steps[3:], ""))
 
 	p.await("weir explain ip=203.0.113.8 --server https://"+p.node, "(?i)blocked")
-	section.Replace("http://localhost/", "http://"+nginx+"/").Run(t, p.shell...)
+	section.Replace("http://localhost:8000/", "http://"+nginx+"/").Run(t, p.shell...)
 }

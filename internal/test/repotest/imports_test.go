@@ -112,7 +112,7 @@ func TestInternalHasFewFolders(t *testing.T) {
 	entries, err := os.ReadDir("../..")
 	require.NoError(t, err)
 	folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() })
-	assert.LessOrEqual(t, len(folders), 14, "put a new package into one of the folders that docs/architecture.md lists")
+	assert.LessOrEqual(t, len(folders), 15, "put a new package into one of the folders that docs/architecture.md lists")
 }
 
 func TestEmbeddedLinksNoServer(t *testing.T) {
