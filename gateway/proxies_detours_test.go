@@ -66,9 +66,12 @@ func (s *site) passesOneSpelling(t *testing.T) {
 func TestOtherHeadersKeepTheirUnderscores(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		config := strings.Replace(shipped(t, file), "http {\n  ", "http {\n  underscores_in_headers on;\n  ", 1)
-		got := newSite(t, starter(file), patient.Replace(config)).appGets(t, "X_Api_Version: 2", "Weird_Name: 3")
+		s := newSite(t, starter(file), patient.Replace(config))
+		s.enforce(t, generous)
+		got := s.appGets(t, "X_Api_Version: 2", "Weird_Name: 3")
 
 		assert.Equal(t, "2", got.Get("X_Api_Version"))
 		assert.Equal(t, "3", got.Get("Weird_Name"))
+		s.passesOneSpelling(t)
 	})
 }

@@ -70,7 +70,7 @@ local function close_detours(txn, received, counted)
     spelling[hyphenated(name)] = name
   end
   for name in pairs(received) do
-    if name:find("[^%w-]") and ((spelling[hyphenated(name)] or name) ~= name or name:find("^weir[^%w-]")) then
+    if (spelling[hyphenated(name)] or name) ~= name or name:find("^weir[^%w-]") then
       txn.http:req_del_header(name)
     end
   end
@@ -181,15 +181,15 @@ local function denial(txn, answer)
   return refusal
 end
 
-local urls = {}
+local last = {}
 
--- url_for returns the URL for some options, and the headers that it names. A site has few different options.
+-- url_for returns the URL for some options, and the headers that it names. It remembers the last result.
 local function url_for(options)
-  if urls.options ~= options then
+  if last.options ~= options then
     local url = path .. options .. fixed_options
-    urls = { options = options, url = url, names = named_headers(url) }
+    last = { options = options, url = url, names = named_headers(url) }
   end
-  return urls.url, urls.names
+  return last.url, last.names
 end
 
 -- check returns the reply with which to refuse the request, or nil.
