@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,7 +16,7 @@ import (
 
 // Import converts configurations, plain or in ConfigMaps. It also returns notes on what behaves differently.
 func Import(files []quota.File, long LongWindows) ([]quota.Policy, []string, error) {
-	i := importer{long: long, domains: map[string][]rule{}, ids: map[string]bool{}}
+	i := importer{long: long, domains: map[string][]rule{}, namesakes: map[string]int{}}
 	for _, file := range files {
 		if err := i.read(file); err != nil {
 			i.problems = append(i.problems, err)
@@ -25,6 +24,9 @@ func Import(files []quota.File, long LongWindows) ([]quota.Policy, []string, err
 	}
 	if len(i.domains) == 0 && len(i.problems) == 0 {
 		return nil, nil, fmt.Errorf("%w: found no configuration; give a file with domain and descriptors, or a ConfigMap that holds one", quota.ErrInvalid)
+	}
+	for _, domain := range slices.Sorted(maps.Keys(i.domains)) {
+		i.countNames(domain, nil, i.domains[domain])
 	}
 	for _, domain := range slices.Sorted(maps.Keys(i.domains)) {
 		i.walk(domain, nil, i.domains[domain])
@@ -42,10 +44,11 @@ func Import(files []quota.File, long LongWindows) ([]quota.Policy, []string, err
 type importer struct {
 	long     LongWindows
 	domains  map[string][]rule
-	ids      map[string]bool
 	policies []quota.Policy
 	notes    []string
 	problems []error
+	// namesakes counts the limits that have each name.
+	namesakes map[string]int
 }
 
 func (i *importer) note(subject, text string) { i.notes = append(i.notes, subject+": "+text) }
@@ -76,19 +79,20 @@ func (i *importer) walk(domain string, above []level, siblings []rule) {
 		seen[identity] = true
 		i.checkRule(id, r)
 		// An unlimited rule needs no policy: it appears in the exemptions of its siblings.
-		if r.Limit != nil && !r.Limit.Unlimited {
+		if r.limits() {
 			p := importedPolicy(id, domain, chain)
 			i.setLimit(&p, r.Limit)
 			i.hideCredentials(&p)
 			for _, problem := range p.Validate() {
 				i.refuseIf(len(i.problems) == 0, id, problem.String())
 			}
-			i.ids[id], i.policies = true, append(i.policies, p)
+			i.policies = append(i.policies, p)
 		}
 		i.walk(domain, chain, r.Rules)
 	}
 }
 
+func (r *rule) limits() bool   { return r.Limit != nil && !r.Limit.Unlimited }
 func (r *rule) wildcard() bool { return strings.Contains(r.Value, "*") }
 func (r *rule) exact() bool    { return r.Value != "" && !r.wildcard() }
 
@@ -201,22 +205,4 @@ func (i *importer) noteUnused(subject string, rest map[string]yaml.Node) {
 			i.note(subject, field+" is at the wrong level, where the service ignores it too, and was left out")
 		}
 	}
-}
-
-var notInID = regexp.MustCompile(`[^A-Za-z0-9_.:/-]+`)
-
-// id names a policy after its place in the tree, as in web/path:login/remote_address.
-func (i *importer) id(domain string, chain []level) string {
-	parts := []string{domain}
-	for _, l := range chain {
-		parts = append(parts, strings.TrimSuffix(l.Key+":"+l.shownValue(), ":"))
-	}
-	id := strings.Trim(notInID.ReplaceAllString(strings.Join(parts, "/"), "-"), "-")
-	id = id[:min(len(id), 60)]
-	unique := id
-	for n := 2; i.ids[unique]; n++ {
-		suffix := fmt.Sprint("-", n)
-		unique = id[:min(len(id), 64-len(suffix))] + suffix
-	}
-	return unique
 }
