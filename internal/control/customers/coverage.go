@@ -65,10 +65,17 @@ func newCoverage(set quota.Set, ofRequest map[string]bool) *coverage {
 		}
 		probes, enforced = append(probes, probe), append(enforced, p)
 	}
-	maps.DeleteFunc(names, func(name string, _ bool) bool { return ofRequest[name] || directory.AttributeNameProblem(name) != nil })
+	maps.DeleteFunc(names, func(name string, _ bool) bool {
+		return ofRequest[name] || (directory.AttributeNameProblem(name) != nil && !misspellsCustomer(name))
+	})
 	v.names, v.index = slices.Sorted(maps.Keys(names)), quota.NewIndex(quota.Set{Policies: probes}, nil)
 	v.ids, v.incidental = newIDClasses(idPatterns), v.incidentalAmong(enforced)
 	return v
+}
+
+// misspellsCustomer reports whether a name only resembles the attribute that holds a customer's id. No customer can have it.
+func misspellsCustomer(name string) bool {
+	return name != directory.CustomerAttribute && Fold(name) == directory.CustomerAttribute
 }
 
 // hold notes that a customer has these attributes, or is about to.
