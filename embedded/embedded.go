@@ -22,7 +22,7 @@ type Limiter struct{ rpc.Limiter }
 // SetPolicies puts policies into force for the next check: those of quota.Parse, whenever
 // the service's configuration changes, or those of a coordinator's PolicyService.Get.
 func (l Limiter) SetPolicies(policies []quota.Policy) {
-	l.Limiter.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
+	l.Limiter.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}.Standalone(), nil))
 }
 
 // New returns a limiter with policies. The store is that of package lua, or regional.NewMemory in tests.

@@ -122,13 +122,17 @@ func (s *Store) queryKey(ctx context.Context, q AuditQuery) ([]string, error) {
 // auditKey hashes a key's secret values, or all values when the policy no longer says which those are.
 func auditKey(p *quota.Policy, key []string) []string {
 	if p == nil || len(p.Key) != len(key) {
-		p = &quota.Policy{}
-		for i := range key {
-			p.Key = append(p.Key, strconv.Itoa(i))
-		}
-		p.Secret = p.Key
+		p = &quota.Policy{Key: unknownAttributes(key), Secret: unknownAttributes(key)}
 	}
 	return p.Customer(keyAttributes(p, key))
+}
+
+// unknownAttributes names the values of a key by their positions.
+func unknownAttributes(key []string) (names []string) {
+	for i := range key {
+		names = append(names, strconv.Itoa(i))
+	}
+	return names
 }
 
 // Record appends entries for changes made outside this store. It fills in a missing ID and Time.

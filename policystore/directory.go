@@ -37,6 +37,11 @@ func (s *Store) RecentAccounts(ctx context.Context, p *quota.Policy, key []strin
 
 // readCustomer also reads the directory.
 func (s *Store) readCustomer(ctx context.Context, policies []quota.Policy, key []string) (*customer, error) {
+	key, err := s.StoredKey(ctx, &policies[0], key)
+	if err != nil {
+		return nil, err
+	}
+
 	c, err := readCustomer(ctx, s.rows, policies, key)
 	if err == nil {
 		c.directory, err = s.CustomerSchedule(ctx, &policies[0], keyAttributes(&policies[0], key))

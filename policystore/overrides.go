@@ -52,6 +52,10 @@ func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove Ove
 			return nil, err
 		}
 	}
+	o.Key, err = s.changedKey(ctx, set.Policy(o.Policy), &o)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.closePeriods(ctx, set.Policy(o.Policy), o.Key); err != nil {
 		return nil, err
 	}

@@ -66,6 +66,8 @@ type Revision struct {
 	Number          int64
 	Author, Message string
 	Time            time.Time
+	// Keying is the JSON of a keying.State, or empty while that waits. It is for Weir's own use.
+	Keying string `json:"-"`
 }
 
 // Store keeps policies. All its methods may run concurrently, in many processes over one backend.
@@ -77,6 +79,7 @@ type Store struct {
 	usage    Usage
 	upgraded func() error
 	adopted  adoption
+	keys     keyAdoption
 	// calendars is nil without UseCalendars.
 	calendars func(ctx context.Context, customer string) (*quota.Schedule, error)
 
@@ -144,7 +147,7 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 		if err != nil {
 			return Applied{}, err
 		}
-		next := Revision{newest.Number + 1, c.Author, c.Message, now()}
+		next, after := s.nextRevision(newest, c, before, after)
 		was, is := differing(before, after)
 		entries, err := policyEntries(next, was, is)
 		if err == nil {
@@ -302,7 +305,7 @@ func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied
 // applied. The set is shared: do not change it. Asking again costs one tiny query.
 func (s *Store) Newest(ctx context.Context) (quota.Set, error) {
 	r, policies, err := s.Get(ctx, 0)
-	return quota.Set{Revision: r.Number, Policies: policies}, err
+	return quota.Set{Revision: r.Number, Policies: policies, Keying: r.keying()}, err
 }
 
 // History lists revisions with smaller numbers than before, newest first; 0 starts

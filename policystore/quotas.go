@@ -70,6 +70,9 @@ func (s *Store) closePeriods(ctx context.Context, p *quota.Policy, key []string)
 	if !closes || !isQuotaKey(p, key) {
 		return nil
 	}
+	if p.Former.Rules != 0 { // the subject's rows may have a former name
+		return closer.CloseSubject(ctx, p.MeterName(), nil)
+	}
 	return closer.CloseSubject(ctx, p.MeterName(), p.Customer(keyAttributes(p, key)))
 }
 

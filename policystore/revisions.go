@@ -72,6 +72,7 @@ func decodeRevision(r Revision, text []byte, other *decodedRevision) (*decodedRe
 		d.policies, d.texts = append(d.policies, p), append(d.texts, string(raw))
 		d.positions[d.texts[i]] = i
 	}
+	d.policies = r.keyed(d.policies)
 	return d, nil
 }
 

@@ -17,6 +17,7 @@ type OverrideQuery struct {
 	// Key holds the first values of the key, or all of them.
 	Key []string
 	// Search is text that one of the key's values must contain, or the digest of one, as quota.Policy.Customer shows it.
+	// A secret that is not stored is found only by all of it.
 	Search string
 	// After continues a listing behind this policy and key.
 	After quota.Override
@@ -28,8 +29,15 @@ type OverrideQuery struct {
 func (q *OverrideQuery) Matches(o *quota.Override) bool {
 	return (q.Policy == "" || o.Policy == q.Policy) &&
 		len(o.Key) >= len(q.Key) && slices.Equal(o.Key[:len(q.Key)], q.Key) &&
-		(q.Search == "" || slices.ContainsFunc(o.Key, func(value string) bool { return strings.Contains(value, q.Search) }) ||
+		(q.Search == "" || slices.ContainsFunc(o.Key, q.finds) ||
 			strings.HasPrefix(q.Search, keyhash.Prefix) && slices.Contains(auditKey(nil, o.Key), q.Search))
+}
+
+func (q *OverrideQuery) finds(value string) bool {
+	if keyhash.IsSealed(value) {
+		return keyhash.OfStored(value) == keyhash.OfStored(q.Search)
+	}
+	return strings.Contains(value, q.Search)
 }
 
 // OverrideFinder is a Backend that filters overrides itself. A Store reads through those of any other backend.
@@ -40,6 +48,17 @@ type OverrideFinder interface {
 
 // FindOverrides lists one page of overrides by policy and key, and reports whether more match.
 func (s *Store) FindOverrides(ctx context.Context, q OverrideQuery) (list []quota.Override, more bool, err error) {
+	if q.Policy != "" && len(q.Key) > 0 {
+		set, err := s.Newest(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		q.Key, err = s.StoredKey(ctx, set.Policy(q.Policy), q.Key)
+		if err != nil {
+			return nil, false, err
+		}
+	}
+
 	limit := paging.Clamp(q.Limit)
 	q.Limit = limit + 1
 	list, err = s.rows.FindOverrides(ctx, now(), q)

@@ -49,6 +49,12 @@ func Diff(before, after []Policy) (changes []string) {
 // fieldText writes the value of a field, or the default that applies without one.
 func (p *Policy) fieldText(f reflect.StructField) string {
 	v := p.field(f)
+	switch {
+	case f.Name == "secret" && p.showsCredentials():
+		return "[]"
+	case f.Name == "ignoreRouteCase" && !v.IsNil():
+		return strconv.FormatBool(p.IgnoreRouteCase)
+	}
 	if algorithms, limited := optionFields[f.Name]; !v.IsZero() || limited && !slices.Contains(algorithms, p.algorithm()) {
 		return text(v)
 	}
@@ -88,6 +94,9 @@ func (p *Policy) defaultOf(field string) string {
 func (p *Policy) field(f reflect.StructField) reflect.Value {
 	if f.Name == "match" {
 		return reflect.ValueOf(p.Conditions())
+	}
+	if f.Name == "ignoreRouteCase" {
+		return reflect.ValueOf(p.writtenRouteCase())
 	}
 	return reflect.ValueOf(p).Elem().FieldByIndex(f.Index)
 }

@@ -7,6 +7,8 @@ import (
 	"encoding/hex"
 	"hash/maphash"
 	"sync"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
 )
 
 // digest stands for some values in a key: the first 8 bytes of their SHA-256, in hex.
@@ -43,6 +45,12 @@ type recentDigest struct {
 
 // appendDigest appends the digest of at least one value. It never waits for another goroutine.
 func appendDigest(key []byte, values []string) []byte {
+	for _, value := range values {
+		if part, sealed := keyhash.KeyPart(value); sealed {
+			return append(key, part...)
+		}
+	}
+
 	var stack [256]byte
 	d := recentDigestOf(appendValues(stack[:0], values...))
 	return append(key, d[:]...)

@@ -204,6 +204,10 @@ func (d *decoder) policy() (p Policy) {
 		}
 	}
 	p.Description = strings.TrimSpace(p.Description)
+	p.ExactRouteCase = d.places["ignoreRouteCase"] != nil && !p.IgnoreRouteCase
+	if d.places["secret"] != nil && p.Secret == nil {
+		p.Secret = []string{}
+	}
 	if r, ok := amount.expand(d, &p); ok && r.capitalM {
 		d.reader.warnings = append(d.reader.warnings, fmt.Sprintf("%s: limit %q is per minute; write min, or month with algorithm: quota", p.ID, amount.rate.Value))
 	}

@@ -38,6 +38,15 @@ type policyJSON struct {
 	ID    string     `json:"id"`
 	Match Conditions `json:"match,omitempty"`
 	*policyFields
+	RouteCase *bool `json:"ignoreRouteCase,omitempty"`
+}
+
+// writtenRouteCase returns the value of ignoreRouteCase in a document, or nil if it is absent.
+func (p *Policy) writtenRouteCase() *bool {
+	if !p.IgnoreRouteCase && !p.ExactRouteCase {
+		return nil
+	}
+	return new(p.IgnoreRouteCase)
 }
 
 // UnmarshalJSON sets Unreadable instead of failing, so that one policy cannot block a whole Set.
@@ -46,6 +55,10 @@ func (p *Policy) UnmarshalJSON(data []byte) error {
 	if p.Unreadable = decodeStrictly(data, &whole); p.Unreadable == nil {
 		p.ID = whole.ID
 		p.addConditions(whole.Match)
+		if whole.RouteCase != nil {
+			p.IgnoreRouteCase = *whole.RouteCase
+			p.ExactRouteCase = !*whole.RouteCase
+		}
 		return nil
 	}
 	var known struct {
@@ -61,7 +74,7 @@ func (p Policy) MarshalJSON() ([]byte, error) {
 	if p.Unreadable != nil {
 		return p.Unreadable.JSON, nil
 	}
-	return json.Marshal(policyJSON{p.ID, p.Conditions(), (*policyFields)(&p)})
+	return json.Marshal(policyJSON{p.ID, p.Conditions(), (*policyFields)(&p), p.writtenRouteCase()})
 }
 
 // MarshalYAML writes what MarshalJSON writes.
@@ -73,22 +86,34 @@ func (p Policy) MarshalYAML() (any, error) {
 		}
 		return n.Content[0], nil
 	}
-	if len(p.MatchAny) == 0 {
+	if len(p.MatchAny) == 0 && !p.ExactRouteCase && !p.showsCredentials() {
 		return policyFields(p), nil
 	}
-	match, err := flowNode(p.Conditions())
-	if err != nil {
-		return nil, err
-	}
+
+	conditions := p.Conditions()
 	p.Match = nil
 	if err := n.Encode(policyFields(p)); err != nil {
 		return nil, err
 	}
-	afterID := 2
-	if p.Description != "" {
-		afterID += 2
+	scalar := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
+
+	if len(conditions) > 0 {
+		match, err := flowNode(conditions)
+		if err != nil {
+			return nil, err
+		}
+		afterID := 2
+		if p.Description != "" {
+			afterID += 2
+		}
+		n.Content = slices.Insert(n.Content, afterID, scalar("match"), match)
 	}
-	n.Content = slices.Insert(n.Content, afterID, &yaml.Node{Kind: yaml.ScalarNode, Value: "match"}, match)
+	if p.ExactRouteCase {
+		n.Content = append(n.Content, scalar("ignoreRouteCase"), scalar("false"))
+	}
+	if p.showsCredentials() {
+		n.Content = append(n.Content, scalar("secret"), &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle})
+	}
 	return &n, nil
 }
 

@@ -18,6 +18,7 @@ var features = []struct {
 	{"ignoreRouteCase", func(p *Policy) bool { return p.IgnoreRouteCase }},
 	{"innerWildcard", anyPattern(func(_, pattern string) bool { return strings.Contains(strings.TrimSuffix(pattern, "*"), "*") })},
 	{"ipPrefix", func(p *Policy) bool { return p.IPv4Prefix != 0 || p.IPv6Prefix != 0 }},
+	{"keyDefaults", func(p *Policy) bool { return p.IPv6Prefix == eachAddress }},
 	{"leasedQuota", func(p *Policy) bool { return p.Enforcement == Leased && p.Algorithm == Quota }},
 	{"lockFor", func(p *Policy) bool { return p.LockFor != 0 }},
 	{"longBorrowWait", func(p *Policy) bool { return p.BorrowWait != nil && *p.BorrowWait > Duration(DefaultBorrowWait) }},

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/keying"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/stage"
 )
@@ -31,6 +32,8 @@ type Index struct {
 
 	mu        sync.RWMutex
 	overrides map[string]*indexedOverride // by the store key of the policy and the override's values
+	// respelled leads from the key of a limit to the sorted keys of the overrides that spell its route or address in another way.
+	respelled map[string][]string
 	schedules map[scheduleID]*indexedSchedule
 }
 
@@ -38,7 +41,7 @@ type Index struct {
 // It leaves out those that this version cannot apply; Skipped lists them.
 func NewIndex(set Set, overrides []Override) *Index {
 	set.Policies = slices.SortedFunc(slices.Values(set.Policies), byID)
-	x := &Index{set: set, overrides: map[string]*indexedOverride{}, schedules: map[scheduleID]*indexedSchedule{}}
+	x := &Index{set: set, overrides: map[string]*indexedOverride{}, respelled: map[string][]string{}, schedules: map[scheduleID]*indexedSchedule{}}
 	var usable []int
 	for i := range set.Policies {
 		if reason := set.Policies[i].unusable(); reason != "" {
@@ -70,22 +73,59 @@ func (x *Index) Override(changed []Override) {
 	defer x.mu.Unlock()
 	x.dropExpiredLocked(64 + 4*len(changed))
 	for _, o := range changed {
-		p, values := x.policy(o.Policy), slices.Clone(o.Key)
-		if p != nil && len(values) == len(p.Key) {
-			for i, attribute := range p.Key {
-				values[i] = p.keyValue(attribute, values[i])
-			}
-		}
-		key := string(appendStoreKey(nil, o.Policy, values))
-		if p != nil {
-			key = string(p.appendStoreKey(nil, values))
-		}
+		p := x.policy(o.Policy)
+		key, counted := overrideKeys(p, &o)
+		x.removeLocked(key)
 		if o.Numbers == nil && o.Unreadable == nil {
-			delete(x.overrides, key)
 			continue
 		}
-		x.overrides[key] = indexOverride(p, o)
+
+		indexed := indexOverride(p, o)
+		x.overrides[key] = indexed
+		if counted != key {
+			indexed.respells = counted
+			i, _ := slices.BinarySearch(x.respelled[counted], key)
+			x.respelled[counted] = slices.Insert(x.respelled[counted], i, key)
+		}
 	}
+}
+
+// overrideKeys returns the store key of an override as it is spelled, and that of the limit which it applies to.
+func overrideKeys(p *Policy, o *Override) (own, counted string) {
+	if p == nil || len(p.Key) != len(o.Key) {
+		own = string(appendStoreKey(nil, o.Policy, o.Key))
+		return own, own
+	}
+
+	own = string(p.appendStoreKey(nil, p.spelled(o.Key, keying.All)))
+	return own, string(p.appendStoreKey(nil, p.spelled(o.Key, p.formerForGood())))
+}
+
+func (x *Index) removeLocked(key string) {
+	if o := x.overrides[key]; o != nil && o.respells != "" {
+		x.respelled[o.respells] = slices.DeleteFunc(x.respelled[o.respells], func(other string) bool { return other == key })
+		if len(x.respelled[o.respells]) == 0 {
+			delete(x.respelled, o.respells)
+		}
+	}
+	delete(x.overrides, key)
+}
+
+// override returns the override in force for a store key, or nil. Without one of its own, and unless
+// exact is set, that is the first one for another spelling.
+func (x *Index) override(key []byte, exact bool) *indexedOverride {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if o := x.overrides[string(key)].current(); o != nil || exact {
+		return o
+	}
+
+	for _, other := range x.respelled[string(key)] {
+		if o := x.overrides[other].current(); o != nil {
+			return o
+		}
+	}
+	return nil
 }
 
 // dropExpiredLocked looks at n overrides, from a random one on. A change thus costs
@@ -97,7 +137,7 @@ func (x *Index) dropExpiredLocked(n int) {
 			return
 		}
 		if o.InForce(now) == nil {
-			delete(x.overrides, key)
+			x.removeLocked(key)
 		}
 	}
 }
@@ -139,7 +179,7 @@ func (x *Index) resolve(limits []Limit, attributes map[string]string) []Limit {
 func (x *Index) resolveOneKey(limits []Limit, attributes map[string]string) []Limit {
 	var buffer [16]int
 	for _, i := range x.lookup.find(buffer[:], attributes) {
-		if l, counted := x.limit(&x.set.Policies[i], attributes); counted {
+		if l, counted := x.limit(&x.set.Policies[i], attributes, false); counted {
 			if x.lookup.stages[i] == stage.Both && attributes[stage.Attribute] == stage.Address {
 				l.Key += stage.AddressSlots
 			}
@@ -156,7 +196,7 @@ func (x *Index) Limit(policyID string, attributes map[string]string) (Limit, boo
 	if p == nil {
 		return Limit{}, false
 	}
-	return x.limit(p, attributes)
+	return x.limit(p, attributes, true)
 }
 
 // BucketNumbers returns the numbers in force for the token bucket with this Limit.Key.
@@ -168,34 +208,32 @@ func (x *Index) BucketNumbers(policyID, key string) *Numbers {
 	}
 
 	generation := string(x.appendGeneration(nil, p))
-	x.mu.RLock()
-	stored := x.overrides[strings.TrimSuffix(key, generation)]
-	x.mu.RUnlock()
-
-	if o := stored.current(); o != nil {
+	if o := x.override([]byte(strings.TrimSuffix(key, generation)), false); o != nil {
 		return o.inForce
 	}
 	return &p.Numbers
 }
 
-func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted bool) {
-	var stack [4]string
-	values := stack[:0]
-	for _, a := range p.Key {
-		values = append(values, p.keyValue(a, attributes[a]))
+// limit applies a policy. sealed is as in Limit.
+func (x *Index) limit(p *Policy, attributes map[string]string, sealed bool) (l Limit, counted bool) {
+	if !p.Former.Until.IsZero() {
+		return x.changingLimit(p, attributes, sealed), true
 	}
-	l = Limit{Policy: p, Numbers: &p.Numbers}
+	return x.limitUnder(p, attributes, p.Former.Rules, sealed)
+}
+
+func (x *Index) limitUnder(p *Policy, attributes map[string]string, former keying.Rules, sealed bool) (l Limit, counted bool) {
+	var stack [4]string
+	values := p.appendKeyValues(stack[:0], attributes, former, sealed)
+	l = Limit{Policy: p, Numbers: &p.Numbers, sealed: sealed}
 	if i := slices.Index(values, ""); i >= 0 {
 		l.MissingKey = p.Key[i]
 	}
 
 	var space [128]byte
 	key := p.appendStoreKey(space[:0], values)
-	x.mu.RLock()
-	stored := x.overrides[string(key)]
-	x.mu.RUnlock()
 	var own Calendar
-	if o := stored.current(); o != nil {
+	if o := x.override(key, former != p.formerForGood()); o != nil {
 		l.Numbers = o.inForce
 		own = o.Numbers.calendar()
 	}

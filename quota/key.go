@@ -3,8 +3,6 @@ package quota
 import (
 	"strconv"
 	"strings"
-
-	"github.com/weirhq/weir/internal/base/clientip"
 )
 
 // appendStoreKey appends the name of what a policy counts for these values: rl:{first}:policy#rest.
@@ -51,15 +49,4 @@ func SubKey(key string, i int) string {
 // Slot is the part of a key that decides where it lives. Entries of one slot are taken together.
 func Slot(key string) string {
 	return key[strings.IndexByte(key, '{')+1 : strings.IndexByte(key, '}')]
-}
-
-// keyValue returns what the policy counts by for an attribute's value.
-func (p *Policy) keyValue(attribute, value string) string {
-	if p.IgnoreRouteCase && attribute == routeAttribute { // or each spelling would have its own limit
-		return NormalizeRoute(strings.ToLower(NormalizeRoute(value)))
-	}
-	if attribute == ipAttribute {
-		return clientip.Widen(value, p.IPv4Prefix, p.IPv6Prefix)
-	}
-	return value
 }

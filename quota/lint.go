@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/weirhq/weir/internal/base/secrecy"
 )
 
 // Lint returns warnings about policies that are valid but may not do what their author expects.
@@ -40,9 +38,6 @@ func Lint(policies []Policy) []string {
 			warn(p.Period == PeriodLifetime && slices.Contains(p.Key, attribute), "keeps a record for ever for each "+attribute+
 				", which callers choose, so Redis grows without bound; count by customer, or use a period that ends")
 		}
-		for _, attribute := range p.Key {
-			warn(!p.isSecret(attribute) && secrecy.InRequest(attribute), attribute+" looks like a credential, whose values viewers can read in weir top and in reports; list it under secret")
-		}
 		envoyEntries := strings.Split(p.Match["descriptor"], ",") // they hold any text, whatever their names
 		for _, attribute := range p.attributeNames() {
 			text := lintAttribute(attribute)
@@ -50,7 +45,7 @@ func Lint(policies []Policy) []string {
 		}
 		for attribute, pattern := range p.patterns() {
 			text, shown := lintPattern(attribute, pattern), strconv.Quote(pattern)
-			if p.isSecret(attribute) {
+			if p.IsSecret(attribute) {
 				shown = "pattern"
 			}
 			warn(text != "" && !slices.Contains(envoyEntries, attribute), attribute+" "+shown+" "+text)

@@ -2,6 +2,7 @@ package quota
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -27,17 +28,18 @@ func newLookup(policies []Policy, usable []int) *lookup {
 		for attribute := range p.patterns() {
 			l.needsRoute = l.needsRoute || attribute == routeAttribute
 		}
-		l.needsLowerRoute = l.needsLowerRoute || p.IgnoreRouteCase
-		filings = append(filings, &filing{policy: i, ignoreCase: p.IgnoreRouteCase, unfiled: p.Conditions(), undecided: p.Conditions()})
+		match, ignoreCase := p.matching()
+		l.needsLowerRoute = l.needsLowerRoute || ignoreCase
+		filings = append(filings, &filing{policy: i, ignoreCase: ignoreCase, unfiled: match, undecided: maps.Clone(match)})
 	}
 	l.all = newGroup(filings)
 
 	shared := map[string]*matcher{}
 	for _, f := range filings {
-		except := policies[f.policy].Except
-		identity := fmt.Sprintf("%q %q %t", f.undecided, except, f.ignoreCase)
+		p := &policies[f.policy]
+		identity := fmt.Sprintf("%q %t %q %t", f.undecided, f.ignoreCase, p.Except, p.IgnoreRouteCase)
 		if shared[identity] == nil {
-			shared[identity] = newMatcher(f.undecided, except, f.ignoreCase)
+			shared[identity] = newMatcher(f.undecided, f.ignoreCase, p.Except, p.IgnoreRouteCase)
 		}
 		l.matchers[f.policy] = shared[identity]
 	}

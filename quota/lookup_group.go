@@ -17,6 +17,8 @@ type group struct {
 	// routes, lowerRoutes and routesAsSent serve the three forms of a request's route.
 	routes, lowerRoutes routeTree
 	routesAsSent        textTable[candidate]
+	// lowerAsSent and lowerGlobs file the fields of a condition that have these names.
+	lowerAsSent, lowerGlobs textTable[candidate]
 }
 
 // candidate is a policy, or else a group of policies that share a condition and are filed under their other ones.
@@ -137,6 +139,12 @@ func (g *group) add(item candidate, c condition) {
 	for _, pattern := range c.asSent {
 		g.routesAsSent.add(item, pattern)
 	}
+	for _, pattern := range c.lowerAsSent {
+		g.lowerAsSent.add(item, pattern)
+	}
+	for _, pattern := range c.lowerGlobs {
+		g.lowerGlobs.add(item, pattern)
+	}
 	for _, literal := range c.literals {
 		g.table(c.attribute).text.add(item, glob{literal})
 	}
@@ -170,6 +178,10 @@ func (g *group) find(policies []int, r *request) []int {
 		}
 		if r.respelled {
 			found = g.routesAsSent.find(found, r.attributes[routeAttribute])
+			found = g.lowerAsSent.find(found, r.lowerText())
+		}
+		if g.lowerGlobs.starred != nil {
+			found = g.lowerGlobs.find(found, r.lowerText())
 		}
 	}
 

@@ -75,6 +75,18 @@ type condition struct {
 	// asSent holds the route patterns with a star, as text. Normalisation must not take
 	// a request out of a policy: "GET /v1/" matches "GET /v1/*" although "GET /v1" does not.
 	asSent []glob
+	// lowerAsSent and lowerGlobs repeat asSent and a route's globs in lower case, if the condition ignores case.
+	lowerAsSent, lowerGlobs []glob
+}
+
+// lowerText returns the route as it was sent, in lower case.
+func (r *request) lowerText() string { return strings.ToLower(r.attributes[routeAttribute]) }
+
+func lowerGlobs(globs []glob) (lower []glob) {
+	for _, g := range globs {
+		lower = append(lower, newGlob(strings.ToLower(strings.Join(g, "*"))))
+	}
+	return lower
 }
 
 func newCondition(attribute string, patterns Patterns, ignoreCase bool) condition {
@@ -100,6 +112,11 @@ func newCondition(attribute string, patterns Patterns, ignoreCase bool) conditio
 		}
 	}
 	slices.Sort(c.literals)
+
+	if ignoreCase && attribute == routeAttribute {
+		c.lowerAsSent = lowerGlobs(c.asSent)
+		c.lowerGlobs = lowerGlobs(c.globs)
+	}
 	return c
 }
 
@@ -122,11 +139,21 @@ func (c *condition) holds(r *request) bool {
 	if anyMatches(c.globs, value) || r.respelled && anyMatches(c.asSent, value) {
 		return true
 	}
+	if c.holdsInLowerCase(r) {
+		return true
+	}
 	if len(c.networks) == 0 {
 		return false
 	}
 	client, ok := parseClient(value)
 	return ok && slices.ContainsFunc(c.networks, client.Overlaps)
+}
+
+func (c *condition) holdsInLowerCase(r *request) bool {
+	if r.hasRoute && len(c.lowerGlobs) > 0 && anyMatches(c.lowerGlobs, r.lowerText()) {
+		return true
+	}
+	return r.respelled && len(c.lowerAsSent) > 0 && anyMatches(c.lowerAsSent, r.lowerText())
 }
 
 func anyMatches(globs []glob, value string) bool {
@@ -139,18 +166,20 @@ type matcher struct {
 	except [][]condition
 }
 
-func newMatcher(match Conditions, except []Conditions, ignoreCase bool) *matcher {
-	compile := func(all Conditions) (compiled []condition) {
+func newMatcher(match Conditions, matchIgnoresCase bool, except []Conditions, exceptIgnoresCase bool) *matcher {
+	compile := func(all Conditions, ignoreCase bool) (compiled []condition) {
 		for _, attribute := range slices.Sorted(maps.Keys(all)) {
 			compiled = append(compiled, newCondition(attribute, all[attribute], ignoreCase))
 		}
 		return compiled
 	}
-	m := &matcher{match: compile(match)}
+	m := &matcher{match: compile(match, matchIgnoresCase)}
 	for _, exemption := range except {
-		compiled := compile(exemption)
+		compiled := compile(exemption, exceptIgnoresCase)
 		for i := range compiled {
 			compiled[i].asSent = nil // "/public/../admin" is not exempt under "/public/*"
+			compiled[i].lowerAsSent = nil
+			compiled[i].lowerGlobs = nil
 		}
 		m.except = append(m.except, compiled)
 	}

@@ -53,7 +53,7 @@ func TestRootPathIsOptional(t *testing.T) {
 // TestDocumentedExamples has the ordinary cases.
 func TestMatchEdgeCases(t *testing.T) {
 	for _, c := range []struct{ fields, attribute, matching, others string }{
-		{`match: {route: "post  /login/"}`, "route", "POST /login|post //login/.|POST /login;jsessionid=1|POST /x/..;/%6Cogin?a=/b|POST /login%3Bx", "POST /Login|/login|POST /login%3F|POST /%256Cogin|"},
+		{`match: {route: "post  /login/"}`, "route", "POST /login|post //login/.|POST /login;jsessionid=1|POST /x/..;/%6Cogin?a=/b|POST /login%3Bx|POST /Login", "/login|POST /login%3F|POST /%256Cogin|"},
 		{`match: {route: "* /caf%C3%A9"}`, "route", "GET /café|/caf%c3%a9", "GET /cafe"},
 		{`match: {route: "/{id}"}`, "route", "GET /7|GET /{id}|GET /a%3Fb", "GET /|GET /7/8"},
 		{`match: {route: "/f/{path...}"}`, "route", "GET /f/a/b", "GET /f"},
@@ -204,6 +204,7 @@ func TestFeatures(t *testing.T) {
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
 		`denial: { status: 402 }`:            "denial",
 		`key: ip, ipv6Prefix: 48`:            "ipPrefix",
+		`key: ip, ipv6Prefix: 128`:           "ipPrefix keyDefaults",
 		`description: Free plan`:             "description",
 		`secret: [k]`:                        "secret",
 		`overdraft: false`:                   "overdraft",

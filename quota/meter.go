@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/anniversary"
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/keying"
 )
 
 // MeterName names the usage that a quota counts: Meter, or else the policy's id.
@@ -16,11 +17,14 @@ func (p *Policy) MeterName() string { return cmp.Or(p.Meter, p.ID) }
 // Customer returns a request's key values as usage reports show them. The values of apiKey
 // and of secret attributes become "sha256:" and the first 16 hex digits of their SHA-256.
 func (p *Policy) Customer(attributes map[string]string) []string {
-	values := make([]string, len(p.Key))
-	for i, attribute := range p.Key {
-		values[i] = p.keyValue(attribute, attributes[attribute])
-		if values[i] != "" && p.isSecret(attribute) {
-			values[i] = keyhash.Digest(values[i])
+	return p.customer(attributes, p.formerNow()&^keying.NamesInClear, true)
+}
+
+func (p *Policy) customer(attributes map[string]string, former keying.Rules, sealed bool) []string {
+	values := p.appendKeyValues(make([]string, 0, len(p.Key)), attributes, former, sealed)
+	for i, value := range values {
+		if (value != "" && p.hides(p.Key[i], former)) || keyhash.IsSealed(value) {
+			values[i] = keyhash.OfStored(value).String()
 		}
 	}
 	return values
@@ -30,10 +34,6 @@ func (p *Policy) Customer(attributes map[string]string) []string {
 func IsDigest(value string) bool {
 	_, ok := keyhash.ParseDigest(value)
 	return ok
-}
-
-func (p *Policy) isSecret(attribute string) bool {
-	return attribute == "apiKey" || slices.Contains(p.Secret, attribute)
 }
 
 // ValidateMeters returns an InvalidError if quotas that share a meter disagree on what it counts,
@@ -77,7 +77,8 @@ func checkMeters(policies []Policy, report func(policy int, p Problem)) {
 
 // meterSettings returns the fields that decide which record a request is counted in, and how reports name it.
 func (p *Policy) meterSettings() []setting {
-	secret := slices.DeleteFunc(slices.Clone(p.Key), func(a string) bool { return !p.isSecret(a) })
+	secret := slices.DeleteFunc(slices.Clone(p.Key), func(a string) bool { return !p.IsSecret(a) })
+	ignoresCase, headApart := p.routeCounting()
 	return []setting{
 		{"key", fmt.Sprintf("%q", p.Key)},
 		{"secret", fmt.Sprintf("%q", secret)},
@@ -87,7 +88,8 @@ func (p *Policy) meterSettings() []setting {
 		{"resetDay", strconv.Itoa(max(1, p.ResetDay))},
 		{"resetDate", anniversary.Short(cmp.Or(p.ResetDate, newYear))},
 		{"ipv4Prefix", strconv.Itoa(p.IPv4Prefix)},
-		{"ipv6Prefix", strconv.Itoa(p.IPv6Prefix)},
-		{"ignoreRouteCase", strconv.FormatBool(p.IgnoreRouteCase && slices.Contains(p.Key, routeAttribute))},
+		{"ipv6Prefix", strconv.Itoa(p.ipv6Bits())},
+		{"ignoreRouteCase", strconv.FormatBool(ignoresCase)},
+		{"match", map[bool]string{true: "a route for HEAD", false: "no route for HEAD"}[headApart]},
 	}
 }

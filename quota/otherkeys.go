@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weirhq/weir/internal/model/keying"
 )
 
 // OtherAPIKeys is the attribute that lists, separated by commas, the keys that a request
@@ -43,8 +45,12 @@ func withAPIKey(attributes map[string]string, key string) map[string]string {
 
 // Customer is Policy.Customer for the API key that this limit counts.
 func (l *Limit) Customer(attributes map[string]string) []string {
+	return l.customer(attributes, l.Policy.formerNow()&^keying.NamesInClear)
+}
+
+func (l *Limit) customer(attributes map[string]string, former keying.Rules) []string {
 	if l.OtherAPIKey != "" {
 		attributes = withAPIKey(attributes, l.OtherAPIKey)
 	}
-	return l.Policy.Customer(attributes)
+	return l.Policy.customer(attributes, former, l.sealed)
 }

@@ -74,8 +74,10 @@ func (c *checks) overflow(p, to, direct, feeder *Policy) {
 	}
 	want(to.Overflow == "", "which has an overflow itself", "remove one of the two")
 	want(!to.Shadow, "which is a shadow policy", "name a quota that is enforced")
-	want(slices.Equal(to.Key, p.Key) && to.IgnoreRouteCase == p.IgnoreRouteCase, fmt.Sprintf("which counts by %q", to.Key), "give both the same key and ignoreRouteCase")
-	want(to.IPv4Prefix == p.IPv4Prefix && to.IPv6Prefix == p.IPv6Prefix, "which counts by other networks", "give both the same ipv4Prefix and ipv6Prefix")
+	ourCase, _ := p.routeCounting()
+	theirCase, _ := to.routeCounting()
+	want(slices.Equal(to.Key, p.Key) && ourCase == theirCase, fmt.Sprintf("which counts by %q", to.Key), "give both the same key and ignoreRouteCase")
+	want(to.IPv4Prefix == p.IPv4Prefix && to.ipv6Bits() == p.ipv6Bits(), "which counts by other networks", "give both the same ipv4Prefix and ipv6Prefix")
 	want(to.Unit == p.Unit, fmt.Sprintf("which counts the unit %q", to.Unit), "give both the same unit")
 	if direct != nil {
 		want(false, "whose meter "+direct.ID+" charges directly", "give "+direct.ID+" another meter, with limit: 0 and this overflow")

@@ -20,6 +20,8 @@ type indexedOverride struct {
 	inForce    *Numbers
 	skipReason string
 	standing   *indexedOverride
+	// respells is the key under which Index.respelled lists the override, if it does.
+	respells string
 }
 
 // indexOverride prepares an override of p, which is nil for an unknown or skipped policy.

@@ -3,8 +3,7 @@
 //
 // Policies have one stored form: shorthands are expanded when a file is read. A new meaning is a named feature
 // (Policy.Features), which a coordinator refuses while a live node lacks it. A node skips and reports a policy with an
-// unknown field, because ignoring the field would enforce another rule than the one written. For the same reason a
-// pattern never widens: GET does not include HEAD.
+// unknown field, because ignoring the field would enforce another rule than the one written.
 //
 // All matching policies apply. Without priorities, each can be understood alone. Without regular expressions, each can
 // be indexed under its rarest condition.
@@ -20,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirhq/weir/internal/model/keying"
 )
 
 // Sentinels that adapters translate at their edge.
@@ -51,11 +52,14 @@ type Policy struct {
 	MatchAny Conditions `yaml:"-" json:"-"`
 	// Except exempts a request that meets all conditions of any one entry.
 	Except []Conditions `yaml:"except,omitempty,flow" json:"except,omitempty"`
-	// IgnoreRouteCase matches and counts the paths of routes regardless of letter case.
+	// IgnoreRouteCase makes Except ignore the letter case of routes, as Match and Key do by default.
 	IgnoreRouteCase bool `yaml:"ignoreRouteCase,omitempty" json:"ignoreRouteCase,omitempty"`
+	// ExactRouteCase makes Match and Key respect the letter case of routes. Documents write ignoreRouteCase: false.
+	ExactRouteCase bool `yaml:"-" json:"-"`
 	// Key holds the attributes to count by. Without one, all requests share the limit.
 	Key []string `yaml:"key,omitempty,flow" json:"key,omitempty"`
-	// IPv4Prefix and IPv6Prefix count the key attribute ip by its network of this length. 0 counts each client.
+	// IPv4Prefix and IPv6Prefix count the key attribute ip by its network of this length.
+	// 0 counts each client, which in IPv6 is a /64. An IPv6Prefix of 128 counts each address.
 	IPv4Prefix int `yaml:"ipv4Prefix,omitempty" json:"ipv4Prefix,omitempty"`
 	IPv6Prefix int `yaml:"ipv6Prefix,omitempty" json:"ipv6Prefix,omitempty"`
 	// OnMissingKey says what happens to a request that lacks a key attribute. It is MissingShare when absent.
@@ -80,8 +84,9 @@ type Policy struct {
 	Soft bool `yaml:"soft,omitempty" json:"soft,omitempty"`
 	// Overflow names the quota that takes a cost which does not fit this one. That quota is charged in no other way.
 	Overflow string `yaml:"overflow,omitempty" json:"overflow,omitempty"`
-	// Secret lists the key attributes that usage reports show only as a digest; see Customer.
-	Secret []string `yaml:"secret,omitempty,flow" json:"secret,omitempty"`
+	// Secret lists the key attributes that usage reports show only as a digest; see Customer. Those with the name
+	// of a credential, such as authorization, are secret too, unless the list is empty and not nil.
+	Secret []string `yaml:"secret,omitempty,flow" json:"secret,omitzero"`
 
 	// Scope is Global when absent.
 	Scope string `yaml:"scope,omitempty" json:"scope,omitempty"`
@@ -107,6 +112,8 @@ type Policy struct {
 
 	// Unreadable is set, beside ID alone, when the policy's JSON was written by a newer version.
 	Unreadable *Unreadable `yaml:"-" json:"-"`
+	// Former is set by Set.WithKeying. It is for Weir's own use.
+	Former keying.Former `yaml:"-" json:"-"`
 }
 
 // Shared says that the regions divide one limit. A policy that is not known yet is taken for one.
@@ -200,6 +207,8 @@ type Set struct {
 	Revision int64 `json:"revision"`
 	// Policies sorted by id.
 	Policies []Policy `json:"policies"`
+	// Keying carries the argument of WithKeying to nodes and snapshots. It is for Weir's own use.
+	Keying keying.State `json:"keying,omitzero"`
 }
 
 // Policy returns a policy by id, or nil.
@@ -250,5 +259,8 @@ type Limit struct {
 	// OtherAPIKey stands in for the request's apiKey when the limit counts one of its OtherAPIKeys.
 	OtherAPIKey string
 
-	timeline *timeline // of a quota with a schedule
+	timeline *timeline  // of a quota with a schedule
+	change   *keyChange // of a quota with former keys
+	// sealed says that the attributes may be those of a stored override; see Policy.SealedKey.
+	sealed bool
 }

@@ -95,8 +95,9 @@ const RecordKeys = "rl:*#quota:*"
 // Account returns the account that a quota charges at a given time.
 func (l *Limit) Account(attributes map[string]string, at time.Time) Account {
 	period := l.PeriodAt(at)
+	key, former := l.keyIn(period)
 	return Account{
-		Key: l.Key + ":" + period.Label, Meter: l.Policy.MeterName(), Customer: l.Customer(attributes),
+		Key: key + ":" + period.Label, Meter: l.Policy.MeterName(), Customer: l.customer(attributes, former),
 		Period: period.Label, Start: period.Start, End: period.End,
 		Policy: l.Policy.ID, Limit: int64(l.Capacity), Unlimited: l.Numbers.Unlimited, At: at,
 	}

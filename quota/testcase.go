@@ -99,7 +99,7 @@ func (t *TestCase) Run(x *Index) (failures []string) {
 	applying := map[string]bool{}
 	for _, i := range x.lookup.find(nil, t.Request) {
 		p := &x.set.Policies[i]
-		if l, _ := x.limit(p, t.Request); l.MissingKey == "" || p.OnMissingKey != MissingSkip {
+		if l, _ := x.limit(p, t.Request, false); l.MissingKey == "" || p.OnMissingKey != MissingSkip {
 			applying[p.ID] = true
 		}
 	}
@@ -127,7 +127,8 @@ func (x *Index) whyNot(id string, attributes map[string]string) string {
 	if inOtherStage(p.Stage(), attributes) {
 		return "it belongs to the stage " + p.Stage()
 	}
-	m, r := newMatcher(p.Conditions(), p.Except, p.IgnoreRouteCase), x.lookup.parse(attributes)
+	m := p.matcher()
+	r := x.lookup.parse(attributes)
 	for _, c := range m.match {
 		if !c.holds(&r) {
 			return fmt.Sprintf("%s is %q, which does not match %s", c.attribute, attributes[c.attribute], strings.Join(p.Conditions()[c.attribute], " or "))
@@ -136,6 +137,6 @@ func (x *Index) whyNot(id string, attributes map[string]string) string {
 	if !m.matches(&r) {
 		return "except exempts the request"
 	}
-	l, _ := x.limit(p, attributes)
+	l, _ := x.limit(p, attributes, false)
 	return "the request has no " + l.MissingKey + ", and onMissingKey is skip"
 }

@@ -29,8 +29,7 @@ func (x *Index) Unchecked(attributes map[string]string) iter.Seq2[*Policy, []str
 func newFullMatchers(policies []Policy, usable []int) []*matcher {
 	matchers := make([]*matcher, len(policies))
 	for _, i := range usable {
-		p := &policies[i]
-		matchers[i] = newMatcher(p.Conditions(), p.Except, p.IgnoreRouteCase)
+		matchers[i] = policies[i].matcher()
 	}
 	return matchers
 }

@@ -146,13 +146,13 @@ func (c *checks) name(field, value string) {
 }
 
 // prefix checks the length of the networks that a policy counts by.
-func (c *checks) prefix(p *Policy, field string, bits, longest, usual int) {
+func (c *checks) prefix(p *Policy, field string, bits int, shortEnough bool, longest string, usual int) {
 	const shortest = 8
 	if bits == 0 {
 		return
 	}
 	c.want(slices.Contains(p.Key, ipAttribute), field, "has no effect without ip in key", "add ip to key, or remove it")
-	c.want(bits >= shortest && bits <= longest, field, fmt.Sprintf("must be from %d to %d", shortest, longest), fmt.Sprintf("write for example %d, or remove it to count each client", usual))
+	c.want(bits >= shortest && shortEnough, field, fmt.Sprintf("must be from %d to %s", shortest, longest), fmt.Sprintf("write for example %d, or remove it to count each client", usual))
 }
 
 // selection checks which requests the policy applies to, and what it counts them by.
@@ -173,8 +173,9 @@ func (c *checks) selection(p *Policy) {
 		conditions(path, exemption)
 	}
 	c.want(usesRoute || !p.IgnoreRouteCase, "ignoreRouteCase", "has no effect without route in match, except or key", "remove it")
-	c.prefix(p, "ipv4Prefix", p.IPv4Prefix, 31, 24)
-	c.prefix(p, "ipv6Prefix", p.IPv6Prefix, clientip.Bits, 48)
+	c.want(!p.IgnoreRouteCase || !p.ExactRouteCase, "ignoreRouteCase", "contradicts ExactRouteCase", "set only one of the two")
+	c.prefix(p, "ipv4Prefix", p.IPv4Prefix, p.IPv4Prefix <= 31, "31", 24)
+	c.prefix(p, "ipv6Prefix", p.IPv6Prefix, p.IPv6Prefix <= clientip.Bits || p.IPv6Prefix == eachAddress, "64, or 128", 48)
 	for i, a := range p.Key {
 		c.want(!unprintable(a), fmt.Sprintf("key[%d]", i), "is an empty or unprintable attribute name", "write for example apiKey")
 	}

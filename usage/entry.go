@@ -46,6 +46,9 @@ func (e Entry) merge(u quota.Usage) Entry {
 		e.Record.Terms.Start, e.Record.Terms.End = e.Account.Start, e.Account.End
 	}
 	if e.Account.Key == "" || !u.Account.At.IsZero() && !u.Account.At.Before(e.Account.At) { // only a check has a time
+		if e.Account.Key != "" { // a billing system would take the row under a new name for a second one
+			u.Account.Customer = e.Account.Customer
+		}
 		e.Account = u.Account
 	}
 	if t := e.Record.Terms; t.Known() {

@@ -20,7 +20,6 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
-	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
@@ -51,7 +50,9 @@ func (c *cli) overrideSet() *cobra.Command {
 		if node != "" && !fill && !marked(cmd.Flag("node"), setByEnvironment) {
 			return exitError{misuse, errors.New("--node is only used by --fill; add that, or remove --node")}
 		}
-		name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:]})
+		// A stored override answers to its digest, although Weir may not know the value.
+		byDigest := slices.ContainsFunc(args[1:], func(arg string) bool { return strings.Contains(arg, keyhash.Prefix) })
+		name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:], Partial: byDigest})
 		if err != nil {
 			return err
 		}
@@ -108,7 +109,7 @@ func overrideText(o *weirv1.Override, key []string) string {
 
 // shownKey returns a key as lists show it: with the policy's networks, and digests for secrets.
 func shownKey(p *quota.Policy, vocabulary wire.Vocabulary, key []string) []string {
-	shown := slices.Clone(subject.WidenKey(p, key))
+	shown := p.CountedKey(key)
 	for i, value := range shown[:min(len(shown), len(p.Key))] {
 		if vocabulary.Secret(p.Key[i]) && value != "" && !quota.IsDigest(value) {
 			shown[i] = keyhash.Digest(value)

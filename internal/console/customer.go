@@ -250,7 +250,15 @@ func (pg *customerPage) readStored(ctx context.Context, k *card, attributes map[
 	if err != nil {
 		return err
 	}
-	return k.readUsage(ctx, pg.usageAPI, k.Policy.MeterName(), k.Policy.Customer(attributes))
+
+	name := stored.Customer(attributes)
+	if stored.Former.Rules != 0 && lacks(stored, attributes) == "" {
+		name, err = pg.usageAPI.Ledger.CustomerIn(ctx, stored.MeterName(), "", editing.KeyAttributes(stored, keyValues(stored, attributes)))
+		if err != nil {
+			return err
+		}
+	}
+	return k.readUsage(ctx, pg.usageAPI, stored.MeterName(), name)
 }
 
 // conclude confirms an action, or shows the customer's page with its problem after keepInputs has refilled the form.

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -32,6 +34,11 @@ type outlook struct {
 func (c *cluster) look(ctx context.Context, r *weirv1.LookUpRequest) outlook {
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
+	if slices.ContainsFunc(slices.Collect(maps.Values(r.GetAttributes())), keyhash.IsSealed) { // a link from the list of overrides
+		r.Attributes = maps.Clone(r.GetAttributes())
+		r.Attributes[keyhash.StoredAttribute] = "true"
+	}
+
 	nodes := c.candidates()
 	slices.SortStableFunc(nodes, func(a, b nodeRow) int { return cmp.Compare(a.Region, b.Region) })
 	nodes = slices.CompactFunc(nodes, func(a, b nodeRow) bool { return a.Region == b.Region })

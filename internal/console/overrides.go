@@ -181,7 +181,7 @@ func shownKey(policies *catalogue, o *quota.Override) []string {
 	}
 	digests := make([]string, len(o.Key))
 	for i, value := range o.Key {
-		digests[i] = keyhash.Digest(value)
+		digests[i] = keyhash.OfStored(value).String()
 	}
 	return digests
 }

@@ -105,6 +105,7 @@ func New(c Config) *Stores {
 		ledger.Bills().UseTopUps(rows.TopUps)
 	}
 	store.ProtectUsage(protectedUsage{ledger, directory, ledger.Bills()}, supported(wire.FeatureSchedules))
+	store.GateKeys(supported(wire.FeatureKeyDefaults))
 	store.UseCalendars(directory.Schedule)
 	ledger.GateWithdrawals(supported(wire.FeatureWithdrawals))
 
@@ -170,6 +171,7 @@ func (s *Stores) Run(ctx context.Context, reportInterval time.Duration) {
 	jobs.Go(func() { s.Topology.Rebalance(ctx, reportInterval) })
 	jobs.Go(func() { s.Topology.Fleet.KeepRoster(ctx, s.roster) })
 	if background.Sleep(ctx, adoptEvery) {
+		jobs.Go(func() { background.Repeat(ctx, "adopt keys", adoptEvery, s.Policies.Store.AdoptKeys) })
 		background.Repeat(ctx, "adopt calendars", adoptEvery, s.Policies.Store.AdoptCalendars)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control/pgtx"
 	"github.com/weirhq/weir/internal/model/optional"
@@ -81,13 +82,13 @@ func newBackend(pool *pgxpool.Pool, db statements) *Backend {
 
 // AddRevision adds the next revision.
 func (b *Backend) AddRevision(ctx context.Context, r policystore.Revision, policies []byte) error {
-	return b.exec(ctx, `INSERT INTO revisions VALUES ($1, $2, $3, $4, $5)`, r.Number, r.Author, r.Message, r.Time, string(policies))
+	return b.exec(ctx, `INSERT INTO revisions VALUES ($1, $2, $3, $4, $5, $6)`, r.Number, r.Author, r.Message, r.Time, string(policies), r.Keying)
 }
 
 // Revisions lists revisions, newest first.
 func (b *Backend) Revisions(ctx context.Context, before int64, limit int) ([]policystore.Revision, error) {
 	return query(ctx, b, pgx.RowToStructByPos[policystore.Revision],
-		`SELECT number, author, message, time FROM revisions WHERE number < $1 ORDER BY number DESC LIMIT $2`, before, limit)
+		`SELECT number, author, message, time, keying FROM revisions WHERE number < $1 ORDER BY number DESC LIMIT $2`, before, limit)
 }
 
 // Policies returns the JSON of a revision.
@@ -98,13 +99,13 @@ func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte
 
 // PastQuotas visits every revision with the JSON of its calendar quotas, newest first. It is for Weir's own use.
 func (b *Backend) PastQuotas(ctx context.Context, visit func(policystore.Revision, []byte) error) error {
-	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')
+	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, keying, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')
 		FROM revisions ORDER BY number DESC`)
 	defer rows.Close()
 	for rows.Next() {
 		var r policystore.Revision
 		var quotas []byte
-		if err := rows.Scan(&r.Number, &r.Author, &r.Message, &r.Time, &quotas); err != nil {
+		if err := rows.Scan(&r.Number, &r.Author, &r.Message, &r.Time, &r.Keying, &quotas); err != nil {
 			return pgtx.Translate(err)
 		}
 		if err := visit(r, quotas); err != nil {
@@ -162,13 +163,18 @@ func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystor
 	if q.Policy != "" && q.After.Policy == q.Policy && slices.Compare(q.After.Key, start) > 0 {
 		start = q.After.Key
 	}
+	sealedStart := keyhash.Seal(q.Search, "")
+	if keyhash.IsSealed(q.Search) {
+		sealedStart = q.Search
+	}
 	list, err := query(ctx, b, scanOverride(new(int64)), overrideColumns+`
 		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1 OR `+hasStanding+`) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
 			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
-			AND ($7 = '' OR starts_with($7, 'sha256:') OR strpos(array_to_string(key, ''), $7) > 0) -- spares most rows the subquery
-			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE strpos(value, $7) > 0
+			AND ($7 = '' OR starts_with($7, 'sha256:') OR strpos(array_to_string(key, ''), $7) > 0 OR strpos(array_to_string(key, ''), $9) > 0) -- spares most rows the subquery
+			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE starts_with(value, $9)
+				OR strpos(value, $7) > 0 AND (value !~ '^sha256:[0-9a-f]{16}/[0-9a-f]{16}$' OR split_part(value, '/', 1) = $7)
 				OR starts_with($7, 'sha256:') AND 'sha256:' || left(encode(sha256(convert_to(value, 'UTF8')), 'hex'), 16) = $7))
-		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit)
+		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit, sealedStart)
 	for i := range list {
 		list[i] = *cmp.Or(list[i].InForce(now), &list[i])
 	}

@@ -75,6 +75,17 @@ func IsPrivate(client netip.Prefix) bool {
 	return a.IsPrivate() || a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast() || carrierNAT.Contains(a)
 }
 
+// AsIPv4 returns the plain address of an IPv4 client that is written in IPv6 or with a port. Other values stay as they are.
+func AsIPv4(value string) string {
+	if !strings.Contains(value, ":") {
+		return value
+	}
+	if client, ok := Parse(value); ok && client.Addr().Is4() && client.IsSingleIP() {
+		return client.Addr().String()
+	}
+	return value
+}
+
 // Widen returns the network around a client, for example 2001:db8::/48. It returns the
 // value as it is if that is no address, or if the length for its kind of address is 0.
 func Widen(value string, ipv4Bits, ipv6Bits int) string {

@@ -152,7 +152,7 @@ func (who identity) inOverride(p *quota.Policy, key []string) bool {
 		if attribute == directory.CustomerAttribute && who.id != "" && key[i] == who.id {
 			return true
 		}
-		if attribute == directory.KeyAttribute && who.hasKey(keyhash.Of(key[i])) {
+		if attribute == directory.KeyAttribute && who.hasKey(keyhash.OfStored(key[i])) {
 			return true
 		}
 	}

@@ -37,8 +37,8 @@ func (s *Store) Overrides(ctx context.Context, c *directory.Customer) ([]quota.O
 func withDigests(o quota.Override, names []string, secrets subject.Secrets) quota.Override {
 	o.Key = slices.Clone(o.Key)
 	for i, value := range o.Key {
-		if secrets[names[i]] && value != "" {
-			o.Key[i] = keyhash.Digest(value)
+		if (secrets[names[i]] && value != "") || keyhash.IsSealed(value) {
+			o.Key[i] = keyhash.OfStored(value).String()
 		}
 	}
 

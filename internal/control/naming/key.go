@@ -125,12 +125,13 @@ func (r *reading) checkValue(ctx context.Context, name, value string) error {
 	case block.AddressAttribute:
 		network, ok := clientip.Parse(value)
 		client := block.FormatNetwork(network)
-		counted := clientip.Widen(network.Addr().String(), r.policy.IPv4Prefix, r.policy.IPv6Prefix)
+		counted := func(ip string) string {
+			return r.policy.CountedKey(slices.Repeat([]string{ip}, len(r.policy.Key)))[slices.Index(r.policy.Key, name)]
+		}
+		first := network.Addr().String()
 		switch {
-		case counted != network.Addr().String() && counted == clientip.Widen(value, r.policy.IPv4Prefix, r.policy.IPv6Prefix): // within one network of the policy
-		case !ok || block.IsClient(network) && client == value || r.seen(ctx, value):
-		case block.IsClient(network):
-			r.warn("ip was used as given; gateways and the middleware send this address as %s", client)
+		case counted(first) != first && counted(first) == counted(value): // within one network of the policy
+		case !ok || block.IsClient(network) || r.seen(ctx, value):
 		default:
 			return invalid("ip: a key holds one address, not a network; match the network in a policy, or use weir block ip=%s", client)
 		}

@@ -55,7 +55,7 @@ func matchOverride(p *quota.Policy, key, digests []string, found Meanings) {
 	}
 	for i, value := range key {
 		for _, digest := range []string{value, keyhash.Digest(value)} {
-			if slices.Index(key, value) == i && slices.Contains(digests, digest) {
+			if !keyhash.IsSealed(value) && slices.Index(key, value) == i && slices.Contains(digests, digest) {
 				found.add(digest, Meaning{p.Key[i]: value})
 			}
 		}

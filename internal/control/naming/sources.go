@@ -163,6 +163,9 @@ func newWanted(index *quota.Index, identifiers []string) *wanted {
 
 func (w *wanted) matchValues(l recent.Limit, found Meanings) {
 	for i, value := range l.Values {
+		if keyhash.IsSealed(value) {
+			continue
+		}
 		if w.values[value] {
 			found.add(value, Meaning{l.Attributes[i]: value})
 		}
@@ -180,7 +183,7 @@ func (w *wanted) matchValues(l recent.Limit, found Meanings) {
 
 func (w *wanted) matchRedisKeys(l recent.Limit, found Meanings) {
 	for _, p := range w.policies {
-		if !slices.Equal(l.Attributes, p.Key) {
+		if !slices.Equal(l.Attributes, p.Key) || slices.ContainsFunc(l.Values, keyhash.IsSealed) {
 			continue
 		}
 		attributes := Meaning{}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -33,10 +32,11 @@ func InForce(p *quota.Policy, o *quota.Override) *quota.Policy {
 
 // FindOverride returns the override of exactly this key, or nil.
 func (e *Editor) FindOverride(ctx context.Context, p *quota.Policy, key []string) (*quota.Override, error) {
-	return e.findStored(ctx, p, subject.WidenKey(p, key))
-}
+	key, err := e.Store.StoredKey(ctx, p, key)
+	if err != nil {
+		return nil, err
+	}
 
-func (e *Editor) findStored(ctx context.Context, p *quota.Policy, key []string) (*quota.Override, error) {
 	found, _, err := e.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: p.ID, Key: key, Limit: 1})
 	if len(found) == 0 || !slices.Equal(found[0].Key, key) {
 		return nil, err

@@ -30,7 +30,7 @@ func (e *Editor) overrideKeys(ctx context.Context) (overrideKeys, error) {
 // secret reports whether a value of a key is secret. All are when the policy no longer says which.
 func (k overrideKeys) secret(o *quota.Override, i int) bool {
 	p := k.set.Policy(o.Policy)
-	return o.Key[i] != "" && (p == nil || len(p.Key) != len(o.Key) || k.vocabulary.Secret(p.Key[i]))
+	return o.Key[i] != "" && (keyhash.IsSealed(o.Key[i]) || p == nil || len(p.Key) != len(o.Key) || k.vocabulary.Secret(p.Key[i]))
 }
 
 // shown returns a key with digests in place of its secrets.
@@ -38,7 +38,7 @@ func (k overrideKeys) shown(o *quota.Override) []string {
 	key := slices.Clone(o.Key)
 	for i, value := range key {
 		if k.secret(o, i) {
-			key[i] = keyhash.Digest(value)
+			key[i] = keyhash.OfStored(value).String()
 		}
 	}
 	return key
@@ -49,7 +49,7 @@ func (k overrideKeys) stored(ctx context.Context, policy, digest string) (value 
 	found, _, err := k.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: policy, Search: digest, Limit: 1})
 	for _, o := range found {
 		for _, value := range o.Key {
-			if value == digest || keyhash.Digest(value) == digest {
+			if value == digest || keyhash.OfStored(value).String() == digest {
 				return value, true, nil
 			}
 		}
@@ -74,6 +74,19 @@ func (k overrideKeys) reveal(ctx context.Context, o quota.Override) ([]string, e
 		key[i] = cmp.Or(value, digest)
 	}
 	return key, nil
+}
+
+// checkSealed refuses a new override with a sealed value from another one, if that value's hash covers further attributes.
+func (k overrideKeys) checkSealed(ctx context.Context, o *quota.Override) error {
+	p := k.set.Policy(o.Policy)
+	if p == nil || o.Numbers == nil || len(o.Key) <= 2 || !slices.ContainsFunc(o.Key[1:], keyhash.IsSealed) {
+		return nil
+	}
+
+	if stored, err := k.FindOverride(ctx, p, o.Key); stored != nil || err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: key: only the digest of its secret is stored; give the value that checks carry", quota.ErrInvalid)
 }
 
 // find returns one page of a listing.
@@ -142,7 +155,7 @@ func searchesText(q policystore.OverrideQuery) bool {
 
 func (k overrideKeys) showsText(o *quota.Override, text string) bool {
 	for i, value := range o.Key {
-		if value == text || !k.secret(o, i) && strings.Contains(value, text) {
+		if keyhash.OfStored(value) == keyhash.Of(text) || (!k.secret(o, i) && strings.Contains(value, text)) {
 			return true
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/internal/control/naming"
-	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -58,7 +57,7 @@ func (e *Editor) SetOverride(ctx context.Context, o quota.Override, remove polic
 	return e.setOverride(ctx, &o, remove)
 }
 
-// setOverride leaves the real values in the override's key.
+// setOverride replaces the digests in the override's key.
 func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove policystore.OverrideKind) (warnings []string, err error) {
 	if o.Numbers != nil && o.Numbers.ResetDate != "" {
 		if err := e.Fleet.Require(wire.FeatureResetDate); err != nil {
@@ -73,32 +72,16 @@ func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove poli
 	if o.Key, err = keys.reveal(ctx, *o); err != nil {
 		return nil, err
 	}
-	o.Key, err = e.storedKey(ctx, keys.set.Policy(o.Policy), o)
-	if err != nil {
+	p := keys.set.Policy(o.Policy)
+	if err := keys.checkSealed(ctx, o); err != nil {
 		return nil, err
 	}
-	p := keys.set.Policy(o.Policy)
 	overageWarnings := e.watchOverage(ctx, p, o.Key)
 	warnings, err = e.Store.ChangeOverride(ctx, *o, remove)
 	if err == nil {
 		warnings = slices.Concat(warnings, overageWarnings(), e.unreached(ctx, p, o.Key))
 	}
 	return slices.Concat(warnings, keys.literalPairs(o), keys.missWarnings(ctx, o), keys.rotationWarnings(ctx, o)), err
-}
-
-// storedKey puts the network that a policy counts in place of an address. An override from before the policy had a prefix can still be removed.
-func (e *Editor) storedKey(ctx context.Context, p *quota.Policy, o *quota.Override) ([]string, error) {
-	if p == nil {
-		return o.Key, nil
-	}
-	widened := subject.WidenKey(p, o.Key)
-	if o.Numbers != nil || slices.Equal(widened, o.Key) {
-		return widened, nil
-	}
-	if earlier, err := e.findStored(ctx, p, o.Key); earlier != nil || err != nil {
-		return o.Key, err
-	}
-	return widened, nil
 }
 
 // Listed is an override in a list.

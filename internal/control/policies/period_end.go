@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
-	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -61,7 +60,7 @@ func (e *Editor) PeriodEnd(ctx context.Context, o quota.Override, meter string) 
 }
 
 func (e *Editor) ownPeriodEnd(ctx context.Context, p *quota.Policy, key []string) (end time.Time, err error) {
-	accounts, err := e.Store.RecentAccounts(ctx, p, subject.WidenKey(p, key))
+	accounts, err := e.Store.RecentAccounts(ctx, p, key)
 	for _, a := range accounts {
 		if a.End.After(end) {
 			end = a.End
@@ -77,7 +76,7 @@ func (e *Editor) customerOf(ctx context.Context, attributes map[string]string) (
 	}
 
 	if key := attributes[directory.KeyAttribute]; key != "" {
-		owner, _, err := e.Billing.Owner(ctx, keyhash.Of(key))
+		owner, _, err := e.Billing.Owner(ctx, keyhash.OfStored(key))
 		if !errors.Is(err, quota.ErrNotFound) {
 			return owner.ID, err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/reach"
@@ -45,6 +46,7 @@ func (k overrideKeys) missWarnings(ctx context.Context, o *quota.Override) []str
 
 	known := KeyAttributes(p, o.Key)
 	delete(known, block.AddressAttribute) // a key may hold a network, which no request has
+	maps.DeleteFunc(known, func(_, value string) bool { return keyhash.IsSealed(value) })
 	if k.Names != nil {
 		if completed, _, err := k.Names.Identify(ctx, known); err == nil {
 			known = completed
@@ -60,7 +62,7 @@ func (k overrideKeys) missWarnings(ctx context.Context, o *quota.Override) []str
 func canMatch(p *quota.Policy, known map[string]string) bool {
 	unknown := func(attribute string) bool { return known[attribute] == "" }
 	probe := quota.Policy{
-		ID: p.ID, MatchAny: p.Conditions(), IgnoreRouteCase: p.IgnoreRouteCase,
+		ID: p.ID, MatchAny: p.Conditions(), IgnoreRouteCase: p.IgnoreRouteCase, ExactRouteCase: p.ExactRouteCase,
 		Algorithm: quota.Concurrency, Numbers: quota.Numbers{Limit: new(int64(1))},
 	}
 	maps.DeleteFunc(probe.MatchAny, func(attribute string, _ quota.Patterns) bool { return unknown(attribute) })

@@ -21,6 +21,8 @@ func (i *importer) hideCredentials(p *quota.Policy) {
 		anyHeader := generatedKey.MatchString(name) && p.Match[name] == ""
 		if anyHeader || (secrecy.InRequest(name) && name != "apiKey") { // apiKey is always secret
 			p.Secret = append(p.Secret, name)
+		}
+		if anyHeader {
 			i.note(p.ID, name+" may hold credentials, so reports show only digests; if it does not, remove it from secret")
 		}
 	}

@@ -67,15 +67,18 @@ func Altered(value string) bool {
 	return (nearBound && strings.HasSuffix(value, clipped)) || strings.Contains(value, replaced)
 }
 
-// Secrets holds the names of the secret attributes. One that any policy calls secret is hidden for all.
+// Secrets holds the names of the secret attributes. One that is secret in any policy is hidden for all.
 type Secrets map[string]bool
 
 // SecretsOf returns the secret attributes of policies.
 func SecretsOf(policies []quota.Policy) Secrets {
 	secrets := Secrets{"apiKey": true, quota.OtherAPIKeys: true}
 	for i := range policies {
-		for _, name := range policies[i].Secret {
-			secrets[name] = true
+		p := &policies[i]
+		for _, name := range slices.Concat(p.Key, p.Secret) {
+			if p.IsSecret(name) {
+				secrets[name] = true
+			}
 		}
 	}
 	return secrets

@@ -55,7 +55,7 @@ func (f *Follower) takeIndex(m *weirv1.FollowResponse, first bool) error {
 }
 
 func (f *Follower) setIndex(set quota.Set, generations mark.Generations, overrides []quota.Override, schedules []quota.Schedule) {
-	index := quota.NewIndex(set, overrides)
+	index := quota.NewIndex(set.WithKeying(set.Keying), overrides)
 	index.Generations = generations
 	index.Reschedule(schedules)
 	index.UseCalendars(f.customers.table.Calendar)

@@ -9,8 +9,11 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/logs"
+	"github.com/weirhq/weir/internal/model/keying"
 	"github.com/weirhq/weir/internal/model/reach"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 // readPolicies puts the file's policies into force.
@@ -20,6 +23,9 @@ func (f *Follower) readPolicies() error {
 		return fmt.Errorf("--policies: %w", err)
 	}
 	if slices.Equal(files, f.files) {
+		if set := f.Limiter.Index().Set(); set.Keying.Waiting() != f.besideOlderKeys() {
+			f.setFilePolicies(set)
+		}
 		return nil
 	}
 	policies, err := quota.ParseFiles(files)
@@ -38,8 +44,24 @@ func (f *Follower) readPolicies() error {
 		logs.To(f.Logger).Warn("a policy may not do what you expect", "warning", warning)
 	}
 	f.files, f.revision = files, f.revision+1
-	f.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}, nil))
+	f.setFilePolicies(quota.Set{Revision: f.revision, Policies: policies})
 	return nil
+}
+
+func (f *Follower) setFilePolicies(set quota.Set) {
+	if f.besideOlderKeys() {
+		set = set.WithKeying(keying.State{})
+	} else {
+		set = set.Standalone()
+	}
+	f.Limiter.SetPolicies(quota.NewIndex(set, nil))
+}
+
+// besideOlderKeys reports whether another live node builds keys as earlier releases did.
+func (f *Follower) besideOlderKeys() bool {
+	return slices.ContainsFunc(f.View().Members, func(m regional.Member) bool {
+		return m.Name != f.Name && !wire.Supports(m.Features, wire.FeatureKeyDefaults)
+	})
 }
 
 // keepUnits refuses policies that would add another unit to a meter's usage.

@@ -176,6 +176,7 @@ func (f *Follower) saveSnapshot() (err error) {
 func (f *Follower) saveWhole(s *Snapshot) error {
 	index := f.Limiter.Index()
 	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
+	s.Set.Keying = index.Set().Keying
 	s.Generations = index.Generations
 	s.Blocks = f.Limiter.Blocks.All(time.Now())
 	for i, o := range s.Overrides {

@@ -17,7 +17,7 @@ func (u Usage) SetIncluded(ctx context.Context, r *weirv1.SetIncludedRequest) (_
 		DryRun: r.GetDryRun(), Author: auth.Author(ctx), Message: r.GetMessage(),
 	}
 	if len(r.GetCustomer()) > 0 || len(r.GetAttributes()) > 0 {
-		c.Customer, err = u.customer(ctx, c.Meter, r.GetCustomer(), r.GetAttributes())
+		c.Customer, err = u.customer(ctx, c.Meter, c.Period, r.GetCustomer(), r.GetAttributes())
 		if err != nil {
 			return nil, err
 		}

@@ -42,12 +42,12 @@ func (u Usage) reveal(ctx context.Context, attributes map[string]string) map[str
 }
 
 // customer returns the key values of a request that names them either way.
-func (u Usage) customer(ctx context.Context, meter string, values []string, attributes map[string]string) ([]string, error) {
+func (u Usage) customer(ctx context.Context, meter, period string, values []string, attributes map[string]string) ([]string, error) {
 	switch {
 	case meter == "":
 		return nil, fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
 	case len(values) == 0:
-		return u.Ledger.Customer(ctx, meter, u.reveal(ctx, attributes))
+		return u.Ledger.CustomerIn(ctx, meter, period, u.reveal(ctx, attributes))
 	case len(attributes) > 0:
 		return nil, fmt.Errorf("%w: customer: give either customer or attributes, not both", quota.ErrInvalid)
 	}
@@ -57,7 +57,7 @@ func (u Usage) customer(ctx context.Context, meter string, values []string, attr
 // GetUsage returns one customer's periods.
 func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weirv1.GetUsageResponse, err error) {
 	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
-	f.Customer, err = u.customer(ctx, f.Meter, r.GetCustomer(), r.GetAttributes())
+	f.Customer, err = u.customer(ctx, f.Meter, f.Period, r.GetCustomer(), r.GetAttributes())
 	if err != nil {
 		return nil, err
 	}

@@ -79,6 +79,9 @@ const FeatureResetDate = "resetDate"
 // FeatureAddressSlots is the support for the concurrency slots of address checks.
 const FeatureAddressSlots = "addressSlots"
 
+// FeatureKeyDefaults is the support for package keying, for sealed keys of overrides, and for ipv6Prefix: 128.
+const FeatureKeyDefaults = "keyDefaults"
+
 // featureIPPrefix is the support for policies that count by a network.
 const featureIPPrefix = "ipPrefix"
 
@@ -101,7 +104,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
 	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders, featureLeasedQuota,
-	FeatureStoredShares, FeatureMeterCalendars, FeatureResetDate, FeatureAddressSlots,
+	FeatureStoredShares, FeatureMeterCalendars, FeatureResetDate, FeatureAddressSlots, FeatureKeyDefaults,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

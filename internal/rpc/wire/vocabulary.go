@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/weirhq/weir/internal/credentials"
@@ -41,13 +40,17 @@ func (v Vocabulary) Public(name string) bool {
 	return v.Uses[name] > 0 && !v.Secret(name)
 }
 
-// Secret reports whether an attribute is an API key, or a policy lists it as secret.
+// Secret reports whether an attribute is an API key, or secret in any policy.
 func (v Vocabulary) Secret(name string) bool { return v.secret[name] }
 
 // Customer is Policy.Customer with the secret attributes of all policies.
 func (v Vocabulary) Customer(p *quota.Policy, attributes map[string]string) []string {
 	strict := *p
-	strict.Secret = slices.AppendSeq(slices.Clone(p.Secret), maps.Keys(v.secret))
+	for _, name := range p.Key {
+		if v.Secret(name) && !p.IsSecret(name) {
+			strict.Secret = append(slices.Clip(strict.Secret), name)
+		}
+	}
 	return strict.Customer(attributes)
 }
 

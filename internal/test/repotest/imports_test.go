@@ -24,7 +24,7 @@ var layers = [][]string{
 	{"internal/test/harness"}, // starts servers, and knows Weir only as a program
 
 	// Shared by nodes and coordinators.
-	{"internal/base/anniversary", "internal/base/keyhash", "internal/base/clientip", "internal/base/pgconfig", "internal/base/secrecy", "internal/model/mark", "internal/model/stage"},
+	{"internal/base/anniversary", "internal/base/keyhash", "internal/base/clientip", "internal/base/pgconfig", "internal/base/secrecy", "internal/model/keying", "internal/model/mark", "internal/model/stage"},
 	{"quota", "gen", "migrations", "internal/credentials"},
 	{"internal/gen"}, // calls between Weir's own processes
 	{"internal/base", "internal/rpc/callinfo"},

@@ -1,0 +1,54 @@
+// Package keying says where keys are still built as releases up to 0.11.0 built them.
+//
+// Later releases count all spellings of a route or an address together, and hide credentials in the names of
+// usage rows. Nodes that disagreed on that would give a customer two limits, so an installation waits until all
+// its members have the rules. A quota then waits until its period ends, since its usage is stored under its keys.
+package keying
+
+import "time"
+
+// Rules is a set of the ways in which the former keys differ.
+type Rules uint8
+
+// The former rules. Their values are stored.
+const (
+	RouteAsSent  Rules = 1 << iota // each spelling of a path has its own count
+	HeadApart                      // HEAD is counted apart from GET
+	WholeIPv6                      // each IPv6 address has its own count
+	MappedApart                    // an IPv4 client in an IPv6 address has a second count
+	NamesInClear                   // rows show the credentials that no policy lists as secret
+
+	All = RouteAsSent | HeadApart | WholeIPv6 | MappedApart | NamesInClear
+)
+
+// Has reports whether a rule is in the set.
+func (r Rules) Has(rule Rules) bool { return r&rule != 0 }
+
+// State is that of an installation. The zero value, which earlier releases leave, still waits.
+type State struct {
+	// Since is when the current rules started.
+	Since time.Time `json:"since"`
+	// Meters has the former rules of the quotas that existed then.
+	Meters map[string]Rules `json:"meters,omitempty"`
+}
+
+// Waiting reports whether the current rules have not started yet.
+func (s State) Waiting() bool { return s.Since.IsZero() }
+
+// Former is what a State means for one policy. With the zero value, the current rules apply.
+type Former struct {
+	Rules Rules
+	// Until limits Rules to the periods that started before it. It is zero while the installation waits.
+	Until time.Time
+}
+
+// Waiting reports whether the policy also matches requests as it did in earlier releases.
+func (f Former) Waiting() bool { return f.Rules != 0 && f.Until.IsZero() }
+
+// In returns the rules of a period. A lifetime has the zero start.
+func (f Former) In(periodStart time.Time) Rules {
+	if f.Waiting() || periodStart.Before(f.Until) {
+		return f.Rules
+	}
+	return 0
+}

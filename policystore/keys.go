@@ -1,0 +1,219 @@
+package policystore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/keying"
+	"github.com/weirhq/weir/quota"
+)
+
+// keyingLead lets all nodes hear of the current keys before a quota's period can start with them.
+const keyingLead = time.Minute
+
+// keyAdoption is how far AdoptKeys has come.
+type keyAdoption struct {
+	// supported is nil without GateKeys.
+	supported func() error
+
+	mu                 sync.Mutex
+	revision, position int64
+	history            Cursor
+}
+
+func (a *keyAdoption) ready() bool { return a.supported == nil || a.supported() == nil }
+
+// GateKeys makes the rules of package keying wait while supported returns an error. Call it before
+// the first change. It is for Weir's own use.
+func (s *Store) GateKeys(supported func() error) { s.keys.supported = supported }
+
+func (r Revision) keying() (state keying.State) {
+	_ = json.Unmarshal([]byte(r.Keying), &state) // an empty text leaves it waiting
+	return state
+}
+
+// keyed returns policies as they apply in the revision.
+func (r Revision) keyed(policies []quota.Policy) []quota.Policy {
+	return quota.Set{Policies: policies}.WithKeying(r.keying()).Policies
+}
+
+// startKeys makes a revision the first one with the current keys. policies are those that had the former ones.
+func (r Revision) startKeys(policies []quota.Policy) Revision {
+	text, _ := json.Marshal(quota.Set{Policies: policies}.KeyingFrom(r.Time.Add(keyingLead))) //nolint:errchkjson // the year is valid
+	r.Keying = string(text)
+	return r
+}
+
+func waits(p quota.Policy) bool { return p.Former.Waiting() }
+
+// nextRevision returns the revision that a change makes, and its policies. It starts the
+// current keys if that changes nothing for an existing policy, as in a new installation.
+func (s *Store) nextRevision(newest Revision, c Change, before, after []quota.Policy) (Revision, []quota.Policy) {
+	next := Revision{Number: newest.Number + 1, Author: c.Author, Message: c.Message, Time: now(), Keying: newest.Keying}
+	if newest.Keying == "" && !slices.ContainsFunc(before, waits) && s.keys.ready() {
+		next = next.startKeys(nil)
+	}
+	return next, next.keyed(after)
+}
+
+// AdoptKeys seals the secrets in stored overrides, and starts the current keys with a revision of their own. It does
+// nothing while an older process runs, and little when nothing has changed, so call it regularly. It is for Weir's own use.
+func (s *Store) AdoptKeys(ctx context.Context) error {
+	if !s.keys.ready() {
+		return nil
+	}
+	s.keys.mu.Lock()
+	defer s.keys.mu.Unlock()
+
+	newest, policies, err := s.Get(ctx, 0)
+	if err != nil {
+		return err
+	}
+	// Overrides come first, since a new revision makes nodes write their snapshots afresh.
+	err = s.sealOverrides(ctx, quota.Set{Revision: newest.Number, Policies: policies})
+	if err != nil || !slices.ContainsFunc(policies, waits) {
+		return err
+	}
+
+	text, err := s.rows.Policies(ctx, newest.Number)
+	if err != nil {
+		return err
+	}
+	next := Revision{Number: newest.Number + 1, Author: "weir", Message: "all servers have the new defaults for keys and routes", Time: now()}
+	err = s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+		return nil, rows.AddRevision(ctx, next.startKeys(policies), text)
+	})
+	if errors.Is(err, quota.ErrConflict) { // somebody was faster; the next call looks at their revision
+		return nil
+	}
+	s.Wake()
+	return err
+}
+
+// sealOverrides looks at the overrides that have changed since its last call, or at all of them under new policies.
+func (s *Store) sealOverrides(ctx context.Context, set quota.Set) error {
+	continuous, err := s.Advance(ctx, &s.keys.history)
+	if err != nil {
+		return err
+	}
+	if !continuous || set.Revision != s.keys.revision {
+		s.keys.position = 0
+	}
+	overrides, position, err := s.ChangedOverrides(ctx, s.keys.position)
+	if err != nil {
+		return err
+	}
+
+	overrides = slices.DeleteFunc(overrides, func(o quota.Override) bool {
+		p := set.Policy(o.Policy)
+		return p == nil || len(p.Key) != len(o.Key) || slices.Equal(p.SealedKey(o.Key), o.Key)
+	})
+	for batch := range slices.Chunk(overrides, paging.Default) {
+		err := s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) { return nil, sealBatch(ctx, rows, set, batch) })
+		if err != nil {
+			return err
+		}
+		s.Wake()
+	}
+
+	s.keys.revision = set.Revision
+	s.keys.position = position
+	return nil
+}
+
+// sealBatch moves overrides to their sealed keys. Readers index both forms alike, so they need not hear of the
+// removal, and its row, which holds the secret, is dropped at once.
+func sealBatch(ctx context.Context, rows *completeBackend, set quota.Set, batch []quota.Override) error {
+	forgotten := now().Add(-remember)
+	for _, o := range batch {
+		stored, err := readLayers(ctx, rows, o.Policy, o.Key)
+		if err != nil {
+			return err
+		}
+		if stored.row() == nil {
+			continue
+		}
+
+		sealed := *stored.row()
+		sealed.Key = set.Policy(o.Policy).SealedKey(o.Key)
+		if sealed.Standing != nil {
+			sealed.Standing = new(*sealed.Standing)
+			sealed.Standing.Key = sealed.Key
+		}
+
+		if err := rows.PutOverride(ctx, quota.Override{Policy: o.Policy, Key: o.Key, Expires: forgotten.Add(-time.Second)}); err != nil {
+			return err
+		}
+		if err := rows.PutOverride(ctx, sealed); err != nil {
+			return err
+		}
+	}
+	return rows.DropOverrides(ctx, forgotten)
+}
+
+// StoredKey returns the form in which overrides hold a key, or its first values: spelled as the policy counts
+// it, and without secrets. An existing override keeps its form. p may be nil. It is for Weir's own use.
+func (s *Store) StoredKey(ctx context.Context, p *quota.Policy, key []string) ([]string, error) {
+	if p == nil || len(key) > len(p.Key) {
+		return key, nil
+	}
+	counted := p.CountedKey(key)
+	wanted := counted
+	if !p.Former.Waiting() {
+		wanted = p.SealedKey(counted)
+	}
+
+	// The policy may have had other secrets when the override was set.
+	return s.firstStored(ctx, p.ID, slices.Concat(storedForms(p.Key, key), storedForms(p.Key, counted)), wanted)
+}
+
+// changedKey is StoredKey for a change, which may remove an override from before its policy lost that key.
+func (s *Store) changedKey(ctx context.Context, p *quota.Policy, o *quota.Override) ([]string, error) {
+	if p != nil && len(p.Key) == len(o.Key) {
+		return s.StoredKey(ctx, p, o.Key)
+	}
+	return s.firstStored(ctx, o.Policy, storedForms(unknownAttributes(o.Key), o.Key), o.Key)
+}
+
+// storedForms returns a key as it is, and with each choice of secrets among its first attributes.
+func storedForms(attributes, key []string) (forms [][]string) {
+	const mostAttributes = 5
+	choices := [][]string{{}}
+	for _, name := range attributes[:min(len(attributes), mostAttributes)] {
+		for _, secrets := range choices {
+			choices = append(choices, append(slices.Clip(secrets), name))
+		}
+	}
+
+	forms = append(forms, key)
+	for _, secrets := range append(choices, nil, attributes) {
+		forms = append(forms, (&quota.Policy{Key: attributes, Secret: secrets}).SealedKey(key))
+	}
+	return forms
+}
+
+// firstStored returns the first of the forms with which an override's key starts, or else wanted.
+func (s *Store) firstStored(ctx context.Context, policy string, forms [][]string, wanted []string) ([]string, error) {
+	var distinct [][]string
+	for _, form := range append(forms, wanted) {
+		if !slices.ContainsFunc(distinct, func(other []string) bool { return slices.Equal(other, form) }) {
+			distinct = append(distinct, form)
+		}
+	}
+	if len(distinct) == 1 {
+		return wanted, nil
+	}
+
+	for _, form := range distinct {
+		found, err := s.rows.FindOverrides(ctx, now(), OverrideQuery{Policy: policy, Key: form, Limit: 1})
+		if err != nil || len(found) > 0 {
+			return form, err
+		}
+	}
+	return wanted, nil
+}

@@ -1,0 +1,133 @@
+package postgres_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/memory"
+	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
+)
+
+const rawKey = "sk_live_s3cret"
+
+// keyedStore has a policy by API key and one by address, from before the current keys.
+type keyedStore struct {
+	*policystore.Store
+	older error
+}
+
+func newKeyedStore(t *testing.T, rows policystore.Backend) *keyedStore {
+	t.Helper()
+	s := &keyedStore{Store: policystore.New(rows), older: errors.New("an older node runs")}
+	s.GateKeys(func() error { return s.older })
+	s.apply(t, "id: api, key: apiKey", "id: address, key: ip")
+	return s
+}
+
+func (s *keyedStore) apply(t *testing.T, policies ...string) {
+	t.Helper()
+	var text string
+	for _, fields := range policies {
+		text += "- { limit: 3/day, onStoreFailure: open, " + fields + " }\n"
+	}
+	parsed, err := quota.ParseFiles([]quota.File{{Text: text}})
+	require.NoError(t, err)
+	_, err = s.Apply(t.Context(), policystore.Change{Policies: parsed})
+	require.NoError(t, err)
+}
+
+func (s *keyedStore) set(t *testing.T, policy, value string, capacity int64, expires time.Time) {
+	t.Helper()
+	numbers := &quota.Numbers{Capacity: &capacity, RefillPerDay: 1}
+	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: policy, Key: []string{value}, Numbers: numbers, Expires: expires}))
+}
+
+func (s *keyedStore) limit(t *testing.T, policy, attribute, value string) quota.Limit {
+	t.Helper()
+	index, err := s.Index(t.Context())
+	require.NoError(t, err)
+	limit, ok := index.Limit(policy, map[string]string{attribute: value})
+	require.True(t, ok)
+	return limit
+}
+
+func (s *keyedStore) find(t *testing.T, q policystore.OverrideQuery) []quota.Override {
+	t.Helper()
+	found, _, err := s.FindOverrides(t.Context(), q)
+	require.NoError(t, err)
+	return found
+}
+
+func TestKeysChangeOnceAllMembersHaveThem(t *testing.T) {
+	pool := open(t)
+	s := newKeyedStore(t, postgres.New(pool))
+	s.set(t, "api", rawKey, 7, time.Time{})
+	s.set(t, "api", rawKey, 9, time.Now().Add(time.Hour))
+
+	storesSecret := func() (found bool) {
+		require.NoError(t, pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM overrides o WHERE o::text LIKE '%s3cret%')`).Scan(&found))
+		return found
+	}
+	sharesNetwork := func() bool {
+		return s.limit(t, "address", "ip", "2001:db8::1").Key == s.limit(t, "address", "ip", "2001:db8::2").Key
+	}
+
+	require.NoError(t, s.AdoptKeys(t.Context()))
+	assert.True(t, storesSecret(), "0.11.0 finds an override by its value")
+	assert.False(t, sharesNetwork())
+
+	s.older = nil
+	for range 2 {
+		require.NoError(t, s.AdoptKeys(t.Context()))
+	}
+	assert.False(t, storesSecret())
+	assert.True(t, sharesNetwork())
+	assert.EqualValues(t, 9, s.limit(t, "api", "apiKey", rawKey).Capacity)
+
+	_, err := s.ChangeOverride(t.Context(), quota.Override{Policy: "api", Key: []string{rawKey}}, policystore.TemporaryOverride)
+	require.NoError(t, err)
+	assert.EqualValues(t, 7, s.limit(t, "api", "apiKey", rawKey).Capacity)
+
+	rolledBack, err := s.Rollback(t.Context(), 1, policystore.Change{})
+	require.NoError(t, err)
+	assert.EqualValues(t, 2, rolledBack.Revision.Number, "the upgrade made one revision, with the same policies")
+	s.apply(t, "id: other, key: tenant")
+	assert.True(t, sharesNetwork())
+	assert.False(t, storesSecret())
+}
+
+func TestASealedOverrideAnswersToItsValueAndDigest(t *testing.T) {
+	for name, rows := range map[string]policystore.Backend{"memory": memory.New(), "postgres": postgres.New(open(t))} {
+		t.Run(name, func(t *testing.T) {
+			s := newKeyedStore(t, rows)
+			s.older = nil
+			require.NoError(t, s.AdoptKeys(t.Context()))
+			s.apply(t, "id: licence, key: license_key")
+			s.set(t, "licence", rawKey, 7, time.Time{})
+
+			for _, q := range []policystore.OverrideQuery{{Policy: "licence", Key: []string{rawKey}}, {Search: rawKey}, {Search: keyhash.Digest(rawKey)}} {
+				found := s.find(t, q)
+				require.Len(t, found, 1, "%+v", q)
+				assert.NotContains(t, found[0].Key[0], rawKey)
+			}
+			assert.Empty(t, s.find(t, policystore.OverrideQuery{Search: "s3cret"}))
+
+			s.apply(t, "id: licence, key: license_key, secret: []")
+			s.set(t, "licence", rawKey, 8, time.Time{})
+			assert.Len(t, s.find(t, policystore.OverrideQuery{}), 1, "the same override after opting out")
+			assert.EqualValues(t, 8, s.limit(t, "licence", "license_key", rawKey).Capacity)
+
+			_, err := s.Apply(t.Context(), policystore.Change{Delete: []string{"licence"}})
+			require.NoError(t, err)
+			require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: "licence", Key: []string{rawKey}}))
+			assert.Empty(t, s.find(t, policystore.OverrideQuery{}))
+		})
+	}
+}

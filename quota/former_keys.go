@@ -1,0 +1,116 @@
+package quota
+
+import (
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/keying"
+)
+
+// WithKeying returns a copy of the set whose policies follow an installation's state. It is for Weir's own use.
+func (s Set) WithKeying(state keying.State) Set {
+	s.Keying = state
+	s.Policies = slices.Clone(s.Policies)
+	for i := range s.Policies {
+		p := &s.Policies[i]
+		p.Former = keying.Former{}
+
+		switch kept := state.Meters[p.MeterName()]; {
+		case state.Waiting() && p.dependsOnRelease():
+			p.Former.Rules = keying.All
+		case kept != 0 && p.Algorithm == Quota:
+			p.Former = keying.Former{Rules: kept, Until: state.Since}
+		}
+	}
+	return s
+}
+
+// KeyingFrom returns the state in which the set's quotas keep their keys in the periods that start before a time.
+// It is for Weir's own use.
+func (s Set) KeyingFrom(since time.Time) keying.State {
+	state := keying.State{Since: since, Meters: map[string]keying.Rules{}}
+	for i := range s.Policies {
+		if p := &s.Policies[i]; p.Algorithm == Quota && p.formerRules() != 0 {
+			state.Meters[p.MeterName()] |= p.formerRules()
+		}
+	}
+	return state
+}
+
+// Standalone is WithKeying for policies that no coordinator serves. Nothing records when their installation was
+// upgraded, so only lifetime quotas keep their keys. It is for Weir's own use.
+func (s Set) Standalone() Set {
+	lasting := slices.DeleteFunc(slices.Clone(s.Policies), func(p Policy) bool { return p.Period != PeriodLifetime })
+	return s.WithKeying(Set{Policies: lasting}.KeyingFrom(time.Unix(0, 0)))
+}
+
+// formerRules returns the rules under which earlier releases built other keys or names for the policy.
+func (p *Policy) formerRules() (rules keying.Rules) {
+	add := func(differs bool, rule keying.Rules) {
+		if differs {
+			rules |= rule
+		}
+	}
+	byRoute := slices.Contains(p.Key, routeAttribute)
+	byAddress := slices.Contains(p.Key, ipAttribute)
+
+	add(byRoute && !p.IgnoreRouteCase && !p.ExactRouteCase, keying.RouteAsSent)
+	add(byRoute && !p.namesHead(), keying.HeadApart)
+	add(byAddress && p.IPv6Prefix == 0, keying.WholeIPv6)
+	add(byAddress, keying.MappedApart)
+	for _, attribute := range p.Key {
+		add(p.IsSecret(attribute) != p.hides(attribute, keying.All), keying.NamesInClear)
+	}
+	return rules
+}
+
+// dependsOnRelease reports whether earlier releases match or count other requests, or cannot find the overrides.
+func (p *Policy) dependsOnRelease() bool {
+	return p.formerRules() != 0 || len(p.Conditions()[routeAttribute]) > 0 || slices.ContainsFunc(p.Key, p.IsSecret)
+}
+
+// formerNow returns the former rules that apply now to a subject without a calendar of their own.
+func (p *Policy) formerNow() keying.Rules {
+	if p.Former.Until.IsZero() {
+		return p.Former.Rules
+	}
+	return p.Former.In(p.Calendar().periodAt(time.Now()).Start)
+}
+
+// formerForGood returns the former rules that the end of a period does not change.
+func (p *Policy) formerForGood() keying.Rules {
+	if p.Former.Waiting() || p.Period == PeriodLifetime {
+		return p.Former.Rules
+	}
+	return 0
+}
+
+// keyChange holds a quota's Limit.Key under its former rules and under the current ones.
+type keyChange struct{ before, after string }
+
+// changingLimit applies a quota that has former keys. It keeps both keys, since a correction can be for an earlier period.
+func (x *Index) changingLimit(p *Policy, attributes map[string]string, sealed bool) Limit {
+	before, _ := x.limitUnder(p, attributes, p.Former.Rules, sealed)
+	after, _ := x.limitUnder(p, attributes, 0, sealed)
+
+	l := after
+	if p.Former.In(before.PeriodAt(time.Now()).Start) != 0 {
+		l = before
+	}
+	l.change = &keyChange{before.Key, after.Key}
+	return l
+}
+
+// keyIn returns the key of a quota's record in a period, without the period's label, and the rules for its name.
+func (l *Limit) keyIn(period Period) (string, keying.Rules) {
+	former := l.Policy.Former.In(period.Start)
+	switch {
+	case l.change == nil:
+		return l.Key, former
+	case period.Lifetime(): // the ledger keeps the name of an existing row, so only new rows hide their credentials
+		return l.change.before, former &^ keying.NamesInClear
+	case former != 0:
+		return l.change.before, former
+	}
+	return l.change.after, 0
+}
