@@ -24,14 +24,14 @@ const (
 	webhookTimeout = 15 * time.Second
 	minSecretBytes = 24
 	secretRemedy   = `create one with: echo "whsec_$(openssl rand -base64 32)"`
-	passwordRemedy = "percent-encode special characters in a password, such as / as %2F"
+	encodeRemedy   = "percent-encode special characters in a password, such as / as %2F"
 )
 
 // doubtfulHost matches a URL whose host may be a part of its password: a /, ? or # there ends the host early.
 // The URL may be right too, since some receivers have an @ in their path.
 var doubtfulHost = regexp.MustCompile(`^\w+://[^/?#]*:[^/?#]*[/?#].*@`)
 
-var errDoubtfulHost = errors.New("no answer from the receiver, whose URL has an @ after its host; check that it runs, and " + passwordRemedy)
+var errDoubtfulHost = errors.New("no answer from the receiver, whose URL has an @ after its host; check that it runs, and " + encodeRemedy)
 
 // Webhook posts events to one URL, signed according to Standard Webhooks.
 type Webhook struct {
@@ -47,7 +47,7 @@ func (w *Webhook) Disabled() bool { return w.receiver.isGone() }
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.
 func NewWebhook(target string, secrets []string) (*Webhook, error) {
 	if u, err := url.Parse(target); err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
-		return nil, fmt.Errorf("%w: webhook-url: must be an http or https URL without quotes; %s", quota.ErrInvalid, passwordRemedy)
+		return nil, fmt.Errorf("%w: webhook-url: must be an http or https URL without quotes; %s", quota.ErrInvalid, encodeRemedy)
 	}
 	if len(secrets) == 0 {
 		return nil, fmt.Errorf("%w: webhook-secret: is required; %s", quota.ErrInvalid, secretRemedy)

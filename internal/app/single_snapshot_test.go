@@ -15,7 +15,8 @@ func TestTheSnapshotThatServeChooses(t *testing.T) {
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", home)
 	choose := func(args ...string) (file string, release func()) {
-		c, flags := &SingleConfig{}, pflag.NewFlagSet("serve", pflag.ContinueOnError)
+		c := &SingleConfig{}
+		flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 		c.Register(flags)
 		require.NoError(t, flags.Parse(args))
 		release, err := c.useDefaultSnapshot(t.Context())
