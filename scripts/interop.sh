@@ -19,7 +19,7 @@ suite_gateways() {
 	local reference
 	reference=$(sed -n 's/^const reference = "\(.*\)"$/\1/p' gateway/interop_reference_test.go)
 	GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s "$reference"
-	go_test -tags interop -run '^TestInterop' ./gateway
+	go_test -tags interop -run '^TestInterop' ./gateway ./internal/test/sites
 }
 
 suite_kubernetes() {

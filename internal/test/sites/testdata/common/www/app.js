@@ -1,0 +1,1 @@
+The file app.js
