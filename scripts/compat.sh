@@ -13,6 +13,7 @@ need haproxy haproxy
 need caddy caddy
 need curl curl
 need jq jq
+use envoy traefik
 
 read -r _ version _ commit < <(grep -m 1 '^## [0-9].*(commit ' CHANGELOG.md | tr -d '()')
 source=$(release_source "$commit")
