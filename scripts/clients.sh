@@ -2,8 +2,7 @@
 # clients.sh lint|test|bench works on the Python and TypeScript clients. Further arguments go to `go test`.
 # For bench, ROWS=TABLE/APP selects rows by regular expressions, as in ROWS=flood/Go, ROWS=speed or ROWS=/Flask.
 # clients.sh dist [PYTHON_VERSION NPM_VERSION] writes their packages to dist/, by default with the versions in their sources.
-# clients.sh compat DIR... checks them against the clients of the releases whose sources are in those directories,
-# and runs the test suites of the first against the server.
+# clients.sh compat DIR checks them against the release whose source is in DIR, and runs its clients' tests against the server.
 # It needs Python 3.11 and Node.js 20 or later, and installs pinned tools into a temporary copy of clients/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -71,34 +70,29 @@ node_versions() {
 
 task_compat() {
 	source=${1:?name the directory of a release}
-	local frameworks=(fastapi uvicorn flask django gunicorn)
-	[ ! -d "$source/clients/python/src/weir/django" ] || frameworks+=(djangorestframework gevent)
-	[ ! -e "$source/clients/python/src/weir/_reader.py" ] || frameworks+=(httptools)
-	prepare flit_core pytest griffelib==2.3.0 "${frameworks[@]}"
+	prepare flit_core pytest griffelib==2.3.0 fastapi uvicorn flask django djangorestframework gunicorn gevent httptools
 	# The released sources and tests do not change, so checking their types would find nothing.
 	sed -i.bak 's/"strict": true/&, "noCheck": true/' "$typescript/tsconfig.json"
 
 	local checks=internal/test/compat/testdata status=0
-	python "$checks/client_api.py" . "$@" || status=1
-	typescript_apis "$@" || status=1
+	python "$checks/client_api.py" . "$source" || status=1
+	typescript_api || status=1
 
 	install_packages
 	# The test of the OpenAPI document refuses new fields, which a client ignores.
 	NODE_OPTIONS=--import=$PWD/$checks/keep_requests.mjs PYTEST_ADDOPTS=--ignore=tests/test_openapi.py \
 		go test -tags interop -vet=off -count=1 -run TestInteropClientSuites ./clients || status=1
-	upgrade_python_app "$@" || status=1
-	[ ! -e "$typescript/tsconfig.cjs.json" ] || upgrade_node_apps || status=1 # from 0.8.0 on
+	upgrade_python_app || status=1
+	upgrade_node_apps || status=1
 	return $status
 }
 
-# typescript_apis DIR... compiles client_api.ts for each release, all in one run of the compiler.
-typescript_apis() {
-	local api=$typescript/api release dir
-	mkdir -p "$api/current" && cp -r clients/typescript/{src,tsconfig.json} "$api/current" || return
-	for release; do
-		dir=$api/release-${release##*/}
-		mkdir "$dir" && cp -r "$release"/clients/typescript/{src,tsconfig.json} internal/test/compat/testdata/client_api.ts "$dir" || return
-	done
+# typescript_api compiles client_api.ts, which compares the release's declarations with the current ones.
+typescript_api() {
+	local api=$typescript/api
+	mkdir -p "$api"/{current,release} &&
+		cp -r clients/typescript/{src,tsconfig.json} "$api/current" &&
+		cp -r "$source"/clients/typescript/{src,tsconfig.json} internal/test/compat/testdata/client_api.ts "$api/release" || return
 
 	(
 		cd "$typescript" &&
@@ -125,23 +119,18 @@ upgrade_node_apps() {
 		)
 }
 
-# upgrade_python_app DIR... installs the current client beside plain Uvicorn, and gives it what each released one has pickled.
-# From 0.8.0 on, it then replaces the released client, and runs the programs that an upgrade once broke.
+# upgrade_python_app installs the current client beside plain Uvicorn, and gives it what the released one has pickled.
+# It then replaces the released client, and runs the programs that an upgrade once broke.
 upgrade_python_app() {
-	local app=$work/app/bin/python script=clients/python/tests/upgraded_app.py release
+	local app=$work/app/bin/python script=clients/python/tests/upgraded_app.py
 	python3 -m venv --without-pip "$work/app" &&
 		pip wheel --quiet --no-deps --no-build-isolation --wheel-dir "$work/app" clients/python &&
 		pip --python "$app" install --quiet --no-compile --constraint clients/python/constraints.txt uvicorn "$work"/app/*.whl || return
-	for release; do
-		PYTHONPATH=$release/clients/python/src python -B "$script" before | "$app" "$script" after || return
-	done
+	PYTHONPATH=$source/clients/python/src python -B "$script" before | "$app" "$script" after || return
 
-	[ -d "$source/clients/python/src/weir/django" ] || return 0
-	# These tests of 0.10.0 expect a view without throttles to be billed, which was a fault.
-	local faults=(--deselect=tests/test_django.py::{'test_a_view_with_its_own_throttles_is_billed[/no-classes]','test_a_subclass_of_the_throttle_may_exempt[/inherited-subclass]'})
 	pip_install --force-reinstall --no-deps "$work"/app/*.whl &&
 		cp -r clients/python/tests/{upgraded,test_upgraded_projects.py} "$python/tests" &&
-		(cd "$python" && pytest -q --tb=short "${faults[@]}" tests/test_{upgraded_projects,django,fastapi}.py)
+		(cd "$python" && pytest -q --tb=short tests/test_{upgraded_projects,django,fastapi}.py)
 }
 
 task_bench() {
@@ -213,5 +202,5 @@ install_packages() {
 	export WEIR_TEST_CLIENTS=$work/clients CI=true
 }
 
-declare -F "task_${1:-}" >/dev/null || { echo "usage: scripts/clients.sh lint|test|bench|dist [PYTHON_VERSION NPM_VERSION]|compat DIR..." >&2 && exit 2; }
+declare -F "task_${1:-}" >/dev/null || { echo "usage: scripts/clients.sh lint|test|bench|dist [PYTHON_VERSION NPM_VERSION]|compat DIR" >&2 && exit 2; }
 "task_$1" "${@:2}"

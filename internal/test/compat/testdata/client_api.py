@@ -1,4 +1,4 @@
-"""client_api.py CURRENT RELEASED... fails if the package weir in the first tree breaks a name or a signature of the others."""
+"""client_api.py CURRENT RELEASED fails if the package weir in the first tree breaks a name or a signature of the second."""
 
 import sys
 
@@ -12,9 +12,8 @@ def adds_a_portion(breakage: griffe.Breakage) -> bool:
     return set(breakage.old_value.slice.elements) < set(breakage.new_value.slice.elements)
 
 
-current, *releases = (griffe.load("weir", search_paths=[f"{tree}/clients/python/src"], allow_inspection=False) for tree in sys.argv[1:])
-breakages = [breakage for released in releases for breakage in griffe.find_breaking_changes(released, current)]
-breakages = [breakage for breakage in breakages if not adds_a_portion(breakage)]
+current, released = (griffe.load("weir", search_paths=[f"{tree}/clients/python/src"], allow_inspection=False) for tree in sys.argv[1:])
+breakages = [breakage for breakage in griffe.find_breaking_changes(released, current) if not adds_a_portion(breakage)]
 for breakage in breakages:
     print(breakage.explain(), file=sys.stderr)
 sys.exit(1 if breakages else 0)
