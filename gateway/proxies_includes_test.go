@@ -82,14 +82,23 @@ func TestTheGuidesLinesWorkTogether(t *testing.T) {
 // Scripts that follow the guide of 0.11.0 run this line on the example site.
 func TestSedChangesTheKeysHeader(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		dir := t.TempDir()
-		require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(withLines(t, file, "Free and pro plans")), 0o600))
-		runIn(t, dir, `sed -i.bak 's/X-Api-Key/Authorization/g; s/http_x_api_key/http_authorization/g' `+file)
-		s := newSite(t, starter(file), string(guide.Read(t, filepath.Join(dir, file))))
+		afterSed := func(script string) *site {
+			dir := t.TempDir()
+			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(withLines(t, file, "Free and pro plans")), 0o600))
+			runIn(t, dir, "sed -i.bak '"+script+"' "+file)
+			return newSite(t, starter(file), string(guide.Read(t, filepath.Join(dir, file))))
+		}
 
+		s := afterSed("s/X-Api-Key/Authorization/g; s/http_x_api_key/http_authorization/g")
 		assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-acme"))
 		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-anna", "X-Api-Key: key-of-acme"))
 		assert.Equal(t, "Bearer key-of-ben", s.appGets(t, "Authorization: Bearer key-of-ben").Get("Authorization"))
+
+		s = afterSed("s/X-Api-Key/X-Token/g; s/http_x_api_key/http_x_token/g")
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "X-Token: spent"))
+		s.app.last.Store(&http.Request{})
+		s.post(t, "/", "X-Token: fresh", "X-Token: spent")
+		assert.NotContains(t, fmt.Sprint(s.app.last.Load().Header), "spent", "a second line is counted or dropped")
 	})
 }
 
