@@ -108,6 +108,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = x.upload
 	}
 	p.chain.ServeHTTP(w, r)
+
+	if x.outcome == notForwarded {
+		discardUpload(w, r)
+	}
 }
 
 // screen refuses the requests that cannot be counted as the app would read them.

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"time"
@@ -17,6 +18,9 @@ const (
 	// idleTimeout exceeds the ten minutes for which cloud load balancers may reuse a connection.
 	idleTimeout = 11 * time.Minute
 )
+
+// discardWait is how long a refusal waits for the rest of its request's body.
+const discardWait = 2 * time.Second
 
 const (
 	// abortWait is how long a request that the shutdown has cut off may take to end.
@@ -50,6 +54,19 @@ func countPanics(next http.Handler) http.Handler {
 		}()
 		next.ServeHTTP(w, r)
 	})
+}
+
+// discardUpload reads the body of a refused request, while the refusal is still in net/http's buffer.
+// Closing a connection with unread data resets it, and a gateway would then lose the refusal.
+func discardUpload(w http.ResponseWriter, r *http.Request) {
+	awaitsAnswer := r.Header.Get("Expect") != ""
+	if r.ProtoMajor != 1 || r.ContentLength == 0 || awaitsAnswer {
+		return
+	}
+
+	if http.NewResponseController(w).SetReadDeadline(time.Now().Add(discardWait)) == nil {
+		_, _ = io.Copy(io.Discard, r.Body) // after an error, net/http answers and closes the connection
+	}
 }
 
 // Shutdown stops the server, and lets requests and sockets finish until grace ends.

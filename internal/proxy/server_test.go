@@ -50,6 +50,23 @@ func TestOnlyHeadersAndIdleConnectionsTimeOut(t *testing.T) {
 	assert.Equal(t, "onetwo", echoed.text())
 }
 
+func TestARefusedUploadGetsItsAnswer(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startNode(t), answer(http.StatusOK), func(c *setup) { c.Attributes["plan"] = "flood" })
+	for range 30 {
+		require.Equal(t, http.StatusOK, s.send("GET /").reply().StatusCode)
+	}
+
+	for name, upload := range map[string]struct{ header, body string }{
+		"sent whole, as by nginx": {"Connection: close", strings.Repeat("x", 8<<20)},
+		"stalled":                 {"Connection: keep-alive", "x"},
+		"not yet begun":           {"Expect: 100-continue", ""},
+	} {
+		refused := s.send("POST /", "Content-Length: 8388608", upload.header).write(upload.body)
+		assert.Equal(t, http.StatusTooManyRequests, refused.reply().StatusCode, name)
+	}
+}
+
 // beginShutdown returns once the proxy accepts no connections. The channel is closed when it has stopped.
 func (s *site) beginShutdown(grace context.Context) <-chan struct{} {
 	closed := make(chan struct{})
