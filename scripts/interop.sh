@@ -14,7 +14,7 @@ suite_clients() { scripts/clients.sh test; }
 suite_gateways() {
 	need curl curl
 	need haproxy haproxy
-	use envoy traefik nginx caddy
+	use envoy traefik nginx caddy oauth2-proxy
 	# The compiler must not compete with real deadlines. The tests find this build up to date.
 	local reference
 	reference=$(sed -n 's/^const reference = "\(.*\)"$/\1/p' gateway/interop_reference_test.go)

@@ -11,6 +11,8 @@ use() {
 		traefik) provide from_conda traefik 3.7.1 traefik version ;;
 		nginx) provide from_conda nginx 1.30.0 nginx -v ;;
 		caddy) provide from_conda caddy 2.11.2 caddy version ;;
+		# This build does not know its version, so the one in bin/interop is always used.
+		oauth2-proxy) provide from_conda oauth2-proxy 7.15.1 oauth2-proxy --version ;;
 		# Valkey installs itself as redis-server too.
 		valkey) provide from_conda valkey-server 9.1.0 redis-server --version ;;
 		redis) provide from_conda redis-server 8.8.0 redis-server --version ;;
