@@ -2,7 +2,6 @@ package redisclient
 
 import (
 	"context"
-	"slices"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
@@ -11,16 +10,11 @@ import (
 // newDirect returns a go-redis client that opens no connection of its own.
 func (c *Client) newDirect() *redis.ClusterClient {
 	options := &redis.ClusterOptions{
-		Addrs: slices.Clone(c.options.Addrs), MinRetryBackoff: -1, // go-redis appends to Addrs
-		NewClient: func(server *redis.Options) *redis.Client {
-			if c.options.Sentinel != nil {
-				return c.Server(server.NodeAddress) // go-redis blanks a loopback host in Addr, which TLS needs
-			}
-			return c.Server(server.Addr)
-		},
+		MinRetryBackoff: -1,
+		ClusterSlots:    (&seeds{client: c}).slots,
+		NewClient:       func(server *redis.Options) *redis.Client { return c.Server(server.Addr) },
 	}
 	if c.options.Sentinel != nil {
-		options.Addrs = nil
 		options.ClusterSlots = c.newSentinels().slots
 		options.ClusterStateReloadInterval = sentinelRefresh
 	}
@@ -57,34 +51,8 @@ func (d direct) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 		if !asksForSlots {
 			return d.pool.exec(ctx, cmd)
 		}
-		slots, err := d.slots(ctx)
+		slots, err := askForSlots(ctx, d.pool)
 		question.SetVal(slots)
 		return err
 	}
-}
-
-// slots presents a standalone server as a cluster of one node. Servers and proxies report a disabled,
-// unknown or forbidden CLUSTER command in many wordings, so every error reply counts except a refusal.
-func (d direct) slots(ctx context.Context) ([]redis.ClusterSlot, error) {
-	cmd := redis.NewCmd(ctx, "cluster", "slots")
-	switch err := d.pool.exec(ctx, cmd); {
-	case IsRefusal(err) && !redis.IsPermissionError(err):
-		d.pool.redial(err) // no shard may be known yet that could fail
-		return nil, err
-	case IsReply(err):
-		return allSlotsOn(d.pool.addr), nil
-	case err != nil:
-		return nil, err
-	}
-
-	slots, err := parseSlots(cmd.Val(), d.pool.addr)
-	if err == nil && len(slots) == 0 {
-		d.pool.redial(ErrNoSlots)
-		return nil, ErrNoSlots // go-redis then asks another server
-	}
-	return slots, err
-}
-
-func allSlotsOn(addr string) []redis.ClusterSlot {
-	return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // With cluster-preferred-endpoint-type unknown-endpoint, slot maps and redirects give only a port.
-// The host is then that of the server that answered. go-redis knows neither form.
+// The host is then that of the server that answered.
 
 var (
 	errSlotMap  = errors.New("cannot read the reply to CLUSTER SLOTS")
@@ -41,7 +41,7 @@ func parseSlots(reply any, origin string) ([]redis.ClusterSlot, error) {
 				}
 				idAtPort[node.Addr] = node.ID
 			}
-			slots[i].Nodes[j].Addr = withHost(node.Addr, origin)
+			slots[i].Nodes[j].Addr = reachable(node.Addr, origin)
 		}
 	}
 	return slots, nil
@@ -70,6 +70,25 @@ func parseSlotRange(reply any) (redis.ClusterSlot, bool) {
 		slot.Nodes = append(slot.Nodes, node)
 	}
 	return slot, hasStart && hasEnd
+}
+
+// reachable returns the address at which to call a server that origin's slot map lists.
+func reachable(addr, origin string) string {
+	host, port, _ := net.SplitHostPort(withHost(addr, origin))
+	originHost, originPort, _ := net.SplitHostPort(origin)
+
+	if net.ParseIP(host).IsLoopback() && !isThisHost(originHost) {
+		host = originHost
+	}
+	if port == "0" { // a server that has only a TLS port
+		port = originPort
+	}
+	return net.JoinHostPort(host, port)
+}
+
+func isThisHost(host string) bool {
+	host = strings.ToLower(host)
+	return net.ParseIP(host).IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".docker.internal")
 }
 
 // redirectError is a MOVED or ASK reply that completeRedirect has rewritten.

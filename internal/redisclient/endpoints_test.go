@@ -29,6 +29,19 @@ func TestSlotMapsThatCannotBeUsed(t *testing.T) {
 	}
 }
 
+func TestAnnouncedAddressesAreCompletedFromTheirOrigin(t *testing.T) {
+	for _, c := range []struct{ announced, origin, want string }{
+		{"10.0.0.2:7001", "redis:6379", "10.0.0.2:7001"},
+		{":7001", "redis:6379", "redis:7001"},
+		{"127.0.0.1:7001", "redis:6379", "redis:7001"},
+		{"[::1]:7001", "[2001:db8::1]:6379", "[2001:db8::1]:7001"},
+		{"127.0.0.2:7001", "localhost:6379", "127.0.0.2:7001"},
+		{"10.0.0.2:0", "redis:6380", "10.0.0.2:6380"},
+	} {
+		assert.Equal(t, c.want, reachable(c.announced, c.origin), c)
+	}
+}
+
 func TestAHalfReadConnectionIsNotReused(t *testing.T) {
 	addr := miniredis.RunT(t).Addr()
 	c := New(Options{Addrs: []string{addr}, Dial: new(net.Dialer).DialContext, Login: Login{Password: func() string { return "" }}}, nil)
