@@ -140,7 +140,7 @@ func TestRefundsAndResetsEndARememberedDenial(t *testing.T) {
 			time.Sleep(within)
 			assert.Equal(t, 1, w.exhaust(oneOfTheKey), "a refund through %s", node)
 		}
-		_, err := w.node("a2").Reset(t.Context(), theKey)
+		_, err := w.node("a2").ResetPolicies(t.Context(), theKey, []string{"p"})
 		require.NoError(t, err)
 		assert.Equal(t, 15, w.passAt("a1", theKey, 15, 0))
 	})

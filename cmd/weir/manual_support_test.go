@@ -56,7 +56,8 @@ func runRunbook(t *testing.T, dev *devProcess) {
 // runProxyTopUp applies the policies of the proxy guide through a coordinator, and tops up their quota.
 func runProxyTopUp(t *testing.T, dev *devProcess) {
 	t.Helper()
-	page := dev.localise(t, guide.Read(t, "../../docs/guides/reverse-proxies.md").Replace("limit: 1000000", "limit: 3", "burst 2\"", "burst 3\""))
+	plans := guide.Read(t, "../../docs/guides/reverse-proxies.md").Section(t, "Free and pro plans")
+	page := dev.localise(t, plans.Replace("limit: 1000000", "limit: 3", "burst 2\"", "burst 3\""))
 	require.Contains(t, inCheckout(t, regexp.MustCompile(`weir policy apply -f \S+ --replace`).FindString(string(page)), dev.env...), "api-pro: removed")
 	dev.awaitNodes(t)
 	dev.awaitStatus(t, http.StatusTooManyRequests, 1, "pro", "key-of-acme")
