@@ -45,6 +45,7 @@ type CoordinatorConfig struct {
 	// Started, if set, is called when the coordinator has its ports.
 	Started func()
 
+	tokens suppliedTokens
 	// besideNode says that the process also runs a node, which paces its garbage collector.
 	besideNode bool
 	// nodeInstallation is that of this node, if it has one. It is known before the node first calls.
@@ -59,6 +60,7 @@ func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.Database.registerWithPool(f)
 	c.RegisterUsage(f)
 	c.RegisterDenials(f)
+	c.tokens.register(f)
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between rebalances of shares; use the same value on the nodes")
 }
 
@@ -73,7 +75,7 @@ func (c *CoordinatorConfig) validate() error {
 	case c.ShutdownDelay < 0:
 		return errShutdownDelay
 	}
-	return c.Database.validatePool()
+	return cmp.Or(c.Database.validatePool(), c.tokens.validate())
 }
 
 // Run serves until ctx ends.
@@ -141,6 +143,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 		config.Rows = control.InPostgres(pools.work)
 		stores = control.New(config)
 		database = followDatabase(ctx, group, pools, &guard, stores)
+		group.Go(func() error { c.tokens.follow(ctx, pools.work); return nil })
 	}
 	if c.nodeInstallation != "" {
 		stores.Installation.NoteNode(c.nodeInstallation)

@@ -47,7 +47,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, customers, shares and token hashes in this file and beside it, to start without a coordinator; the node also keeps unreported usage there, for after a stop or crash")
 	f.BoolVar(&c.SnapshotTemporary, "snapshot-temporary", false, "the snapshot's volume is deleted with the node, like an emptyDir; usage that is left there is logged as lost")
-	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of further API tokens, one NAME ROLE SECRET per line; reloaded when it changes")
+	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of tokens that only the node's listeners accept, as for checks, one NAME ROLE SECRET per line; reloaded when it changes; for weir policy apply and the console, use the coordinator's --supply-token-file")
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between demand reports; use the same value on the coordinators")
 }
 

@@ -62,6 +62,7 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	c.coordinator.Database.registerWithPool(f)
 	c.coordinator.RegisterUsage(f)
 	c.coordinator.RegisterDenials(f)
+	c.coordinator.tokens.register(f)
 	f.StringVar(&c.coordinator.Listen, "coordinator-listen", ":8080", "address of the coordinator's HTTP listener, for the console and the CLI")
 	f.StringVar(&c.coordinator.Gossip, "coordinator-gossip", ":7946", "address of the coordinator's gossip listener, TCP and UDP")
 	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines")
@@ -214,7 +215,7 @@ func (c *SingleConfig) prepareInBackground(ctx context.Context, group *errgroup.
 	}
 }
 
-// prepare migrates the database, and prints an admin token if there is no token yet.
+// prepare migrates the database, and gives it its first tokens.
 func (c *SingleConfig) prepare(ctx context.Context) error {
 	database := &c.coordinator.Database
 	url, err := database.URL()
@@ -235,7 +236,21 @@ func (c *SingleConfig) prepare(ctx context.Context) error {
 	if err := migrations.Up(ctx, url); err != nil {
 		return err
 	}
-	store := control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store
+
+	if !c.coordinator.tokens.hasAdmin() {
+		if err := c.printFirstToken(ctx, control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store); err != nil {
+			return err
+		}
+	}
+	// A revoked token must not stop the start. The coordinator tries again, and logs each refusal.
+	if err := c.coordinator.tokens.store(ctx, pool); errors.Is(err, quota.ErrUnavailable) {
+		return err
+	}
+	return nil
+}
+
+// printFirstToken creates and prints an admin token if there is no token yet.
+func (c *SingleConfig) printFirstToken(ctx context.Context, store *policystore.Store) error {
 	if tokens, err := store.Tokens(ctx); err != nil || len(tokens) > 0 {
 		return err
 	}
