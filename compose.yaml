@@ -3,6 +3,11 @@
 # The default would be the folder's name, and `make down` deletes a project named weir.
 name: weir-one-machine
 
+# Docker sets no limit on a container's log by default.
+x-logging: &logging
+  driver: json-file
+  options: { max-size: 10m, max-file: "5" }
+
 services:
   weir:
     build:
@@ -30,9 +35,11 @@ services:
       interval: 5s
       timeout: 5s
       start_period: 90s
-    # Weir stops before the stores, so that it can save its last usage.
+    # `stop` and `down` end Weir before the stores, so that it can save its last usage there.
+    # `up` can replace them in any order. Weir then keeps that usage on its volume until the next start.
     depends_on: [redis, postgres]
     stop_grace_period: 30s
+    logging: *logging
     restart: unless-stopped
 
   redis:
@@ -40,6 +47,7 @@ services:
     command: [redis-server, --maxmemory, 1gb, --maxmemory-policy, noeviction, --lazyfree-lazy-expire, "yes", --appendonly, "yes", --save, ""]
     volumes:
       - redis:/data
+    logging: *logging
     restart: unless-stopped
 
   postgres:
@@ -52,6 +60,7 @@ services:
     volumes:
       # Before 18 the path was /var/lib/postgresql/data. With the wrong one, a new container has no usage to bill.
       - postgres:/var/lib/postgresql
+    logging: *logging
     restart: unless-stopped
 
 volumes:
