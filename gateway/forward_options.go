@@ -153,7 +153,8 @@ func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckReque
 		return nil, err
 	}
 	check := &weirv1.CheckRequest{Attributes: attributes, LegacyHeaders: o.legacy, Costs: map[string]int64{}}
-	if check.Cost, err = httpfields.ReadCost(h, o.costHeader); err != nil {
+	check.Cost, err = httpfields.ReadCost(h, o.costHeader)
+	if err != nil {
 		return nil, err
 	}
 	for unit, name := range o.unitHeaders {

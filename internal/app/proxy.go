@@ -65,14 +65,16 @@ func (p *proxyProcess) load() error {
 	if err != nil {
 		return err
 	}
-	if p.protection, err = (&member.Settings{TLS: p.tls}).Protect(); err != nil {
+	p.protection, err = (&member.Settings{TLS: p.tls}).Protect()
+	if err != nil {
 		return err
 	}
 	if err := p.reloadToken(); err != nil {
 		return err
 	}
 
-	if config.Node, err = p.dialNodes(); err != nil {
+	config.Node, err = p.dialNodes()
+	if err != nil {
 		return err
 	}
 	config.AppTLS = p.protection.TLS.FollowingConfig("", config.App.Hostname())

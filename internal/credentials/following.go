@@ -48,7 +48,8 @@ func (t *TLS) verify(chain []*x509.Certificate, names []string) error {
 
 	err := errors.New("the server has no name to verify")
 	for _, options.DNSName = range names {
-		if _, err = chain[0].Verify(options); err == nil {
+		_, err = chain[0].Verify(options)
+		if err == nil {
 			break
 		}
 	}

@@ -43,7 +43,9 @@ func audit(t *testing.T, rows policystore.Backend) {
 	if !keepsAudit(t, rows) {
 		return
 	}
-	s, ctx, key := policystore.New(rows), t.Context(), []string{"::/64", `o'hara, "x"`}
+	s := policystore.New(rows)
+	ctx := t.Context()
+	key := []string{"::/64", `o'hara, "x"`}
 	reset := policystore.AuditEntry{ID: "once", Time: time.Now().Add(-time.Hour), Actor: "cy", Kind: policystore.AuditReset, Action: "refill", Subject: "a", Key: key}
 	for range 2 {
 		equal(t, s.Record(ctx, []policystore.AuditEntry{reset}), nil)

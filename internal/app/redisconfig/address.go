@@ -26,7 +26,8 @@ func (l *redisList) Set(text string) error {
 		*l.values, l.set = nil, true
 	}
 	for value := range strings.SplitSeq(text, ",") {
-		if value = strings.Trim(value, "\"' \t\r\n"); value != "" {
+		value = strings.Trim(value, "\"' \t\r\n")
+		if value != "" {
 			*l.values = append(*l.values, value)
 		}
 	}

@@ -63,7 +63,8 @@ func (s site) config() string { return s.files[0].Name }
 // render returns the text of one of the site's files, with or without Weir.
 func (s site) render(t *testing.T, file txtar.File, withWeir bool) string {
 	t.Helper()
-	own, foreign := "-", "+"
+	own := "-"
+	foreign := "+"
 	if withWeir {
 		own, foreign = foreign, own
 	}
