@@ -31,6 +31,7 @@ func TestInteropTraefik(t *testing.T) {
 		s.enforce(t, `policies: [{ id: p, match: { ip: 127.0.0.1, route: POST /login }, capacity: 0, onStoreFailure: local }]`)
 		assert.Equal(t, 429, s.post(t, "/login", "X-Forwarded-For: 198.51.100.1", "X-Forwarded-Uri: /", "X-Forwarded-Method: GET").status)
 	})
+	t.Run("no trace is passed unasked", s.keepsTheTraceFromWeir)
 	t.Run("Weir is down", func(t *testing.T) {
 		withoutPolicies := regional.New(regional.Config{Store: regional.NewMemory()})
 		defer withoutPolicies.Close()
@@ -45,6 +46,16 @@ func TestInteropTraefik(t *testing.T) {
 	newSite(t, startTraefik, yamlGateway(t, file, "load-balancer")+harness.TraefikRoutes).runForwardAuthSuite(t)
 	newSecuredSite(t, startTraefik, file, config).runFloodSuite(t)
 	runCommonSections(t, guide.Build(t, "cmd/weir"), file, config, startTraefik)
+}
+
+func TestInteropTraefikDeniesWithTheOlderHeaders(t *testing.T) {
+	t.Parallel()
+	const file = "traefik.yaml"
+	config := strings.Replace(shipped(t, file), "/undecided=", "/legacy=true&undecided=", 1)
+	s := newSite(t, starter(file), config+harness.TraefikRoutes)
+
+	require.Equal(t, []int{200, 200}, s.statuses(t, 2, "/"))
+	assert.Equal(t, "0", s.post(t, "/").header.Get("RateLimit-Remaining"))
 }
 
 func TestInteropTraefikCountsByHost(t *testing.T) {

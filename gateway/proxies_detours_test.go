@@ -47,8 +47,13 @@ func (s *site) offersNoTunnelForRequests(t *testing.T) {
 	expectEcho(t, c, in)
 }
 
-// PHP reads each of these names as the one with hyphens.
 func (s *site) passesOneSpelling(t *testing.T) {
+	assert.Equal(t, []string{"counted"}, s.keyAmongSpellings(t))
+}
+
+// keyAmongSpellings sends names that PHP reads as those with hyphens. The app must get none, and this returns its key.
+func (s *site) keyAmongSpellings(t *testing.T) []string {
+	t.Helper()
 	lines := []string{"X-Api-Key: counted", "Weir_Plan: forged", "Weir.User: forged", "x_api_key: forged"}
 	for _, name := range []string{"X1Api2Key", "X1Forwarded2For"} {
 		for _, marks := range []string{"-_", "-.", "_-", "__", "_.", ".-", "._", ".."} {
@@ -57,10 +62,10 @@ func (s *site) passesOneSpelling(t *testing.T) {
 	}
 
 	got := s.appGets(t, lines...)
-	assert.Equal(t, []string{"counted"}, got["X-Api-Key"])
 	for name, values := range got {
 		assert.NotContains(t, values, "forged", name)
 	}
+	return got["X-Api-Key"]
 }
 
 func TestOtherHeadersKeepTheirUnderscores(t *testing.T) {
@@ -72,6 +77,12 @@ func TestOtherHeadersKeepTheirUnderscores(t *testing.T) {
 
 		assert.Equal(t, "2", got.Get("X_Api_Version"))
 		assert.Equal(t, "3", got.Get("Weird_Name"))
-		s.passesOneSpelling(t)
+
+		// Since 1.23, nginx joins the spellings into one key, for Weir and the app alike.
+		asked := make(chan []string, 1)
+		s.answer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { asked <- r.Header["X-Api-Key"] }))
+		key := s.keyAmongSpellings(t)
+		require.Len(t, asked, 1)
+		assert.Equal(t, <-asked, key)
 	})
 }

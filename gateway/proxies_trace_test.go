@@ -35,16 +35,18 @@ func traced(t *testing.T, file string) string {
 	).Replace(shipped(t, file))
 }
 
-// A client can force sampling with traceparent.
 func TestAProxyPassesATraceOnlyIfTheSiteAsks(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
-		s.answer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { assert.Empty(t, r.Header.Get("Traceparent")) }))
-		const parent = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01"
-		assert.Equal(t, parent, s.appGets(t, "Traceparent: "+parent, "Weir-Trace: 1").Get("Traceparent"))
-
+		newSite(t, starter(file), patient.Replace(shipped(t, file))).keepsTheTraceFromWeir(t)
 		t.Run("no trace header makes a check fail open", newSite(t, starter(file), patient.Replace(traced(t, file))).noHeaderEscapes)
 	})
+}
+
+// A client can force sampling with traceparent.
+func (s *site) keepsTheTraceFromWeir(t *testing.T) {
+	const parent = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01"
+	s.answer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { assert.Empty(t, r.Header.Get("Traceparent")) }))
+	assert.Equal(t, parent, s.appGets(t, "Traceparent: "+parent, "Weir-Trace: 1").Get("Traceparent"))
 }
 
 // startTracedNode runs a node on a real Redis. It prints the spans of sampled callers.
