@@ -3,8 +3,7 @@ package export
 import (
 	"net/http"
 
-	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
-	"go.opentelemetry.io/otel/propagation"
+	"github.com/weirhq/weir/internal/base/trace/inbound"
 )
 
 // Proxy records a span for every request, whatever its path, continuing the caller's trace.
@@ -12,6 +11,5 @@ func (t Traces) Proxy(next http.Handler) http.Handler {
 	if t.provider == nil {
 		return next
 	}
-	return otelhttp.NewHandler(next, "", otelhttp.WithTracerProvider(t.provider), otelhttp.WithPropagators(propagation.TraceContext{}),
-		otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string { return r.Method }))
+	return inbound.Proxy(next, t.provider)
 }
