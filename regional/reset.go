@@ -22,7 +22,7 @@ func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (poli
 		return nil, err
 	}
 
-	own := subject.NewReset(l.Index().Set(), attributes, l.Customers.Resolve(attributes, now))
+	own := subject.NewReset(attributes, l.Customers.Resolve(attributes, now))
 	return l.reset(ctx, slices.DeleteFunc(charges, func(c *charge) bool { return !own.Reaches(c.Policy) }))
 }
 

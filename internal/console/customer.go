@@ -159,7 +159,7 @@ func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, poli
 	}
 	joinOverflows(cards)
 
-	reset := subjects.NewReset(policies.Set, s.sent, s.matched)
+	reset := subjects.NewReset(s.sent, s.matched)
 	for _, k := range cards {
 		k.Own = reset.Reaches(k.Policy)
 	}
@@ -252,7 +252,7 @@ func (pg *customerPage) readStored(ctx context.Context, k *card, attributes map[
 	}
 
 	name := stored.Customer(attributes)
-	if stored.Former.Rules != 0 && lacks(stored, attributes) == "" {
+	if lacks(stored, attributes) == "" {
 		name, err = pg.usageAPI.Ledger.CustomerIn(ctx, stored.MeterName(), "", editing.KeyAttributes(stored, keyValues(stored, attributes)))
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ const maxMissed = 20
 // missedByReset returns the policies that need more attributes to find a customer's limit. An attribute that is given empty is not needed.
 func (s Limiter) missedByReset(given map[string]string) (missed []*weirv1.MissedPolicy) {
 	index, attributes := s.Limiter.Index(), s.Limiter.Customers.Resolve(given, time.Now())
-	own := subject.NewReset(index.Set(), given, attributes)
+	own := subject.NewReset(given, attributes)
 	note := func(p *quota.Policy, needed []string) {
 		absent := slices.DeleteFunc(slices.Clone(needed), func(name string) bool {
 			_, present := attributes[name]

@@ -22,6 +22,7 @@ policies:
   - { <<: *all, id: calls, key: customer, algorithm: quota, limit: 1000/year, soft: true }
   - { <<: *all, id: contract, match: { customer: acme } }
   - { <<: *all, id: everybody }
+  - { <<: *all, id: models, key: model }
   - { <<: *all, id: pages, key: [customer, route] }
   - { <<: *all, id: plans, key: plan }
   - { <<: *all, id: rate, key: customer, match: { tier: gold } }
@@ -40,6 +41,8 @@ policies:
 		"with their groups": {request: "customer=acme plan=pro tier=gold route=/a", want: "contract pages rate slots"},
 		"with a caller":     {request: "customer=acme user=ann ip=192.0.2.1", want: "address contract pages slots users"},
 		"only a user":       {request: "user=ann plan=pro", want: "users"},
+		"with a pool":       {request: "user=ann model=large", want: "users"},
+		"only a pool":       {request: "model=large plan=pro", want: "models"},
 		"only a plan":       {request: "plan=pro"},
 		"named policies":    {request: "customer=acme plan=pro", named: []string{"calls", "everybody", "plans"}, want: "calls everybody plans"},
 	} {

@@ -2,8 +2,10 @@ package subject
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 
+	"github.com/weirhq/weir/internal/base/secrecy"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 )
@@ -11,18 +13,21 @@ import (
 // Reset decides what a reset reaches if it names no policies: the subject's own rate limits and
 // slots. It waives no quota, and fills no limit that others share.
 type Reset struct {
-	set quota.Set
 	// named holds the attributes that the caller gave, and the customer of an API key. The
 	// directory's other attributes do not count, since customers can share them.
 	named map[string]string
+	// namesCaller says that one of them is known to name a caller.
+	namesCaller bool
 }
 
 // NewReset takes a request's attributes as they were given, and as the directory has completed them.
-func NewReset(set quota.Set, given, resolved map[string]string) Reset {
+func NewReset(given, resolved map[string]string) Reset {
 	named := map[string]string{}
 	maps.Copy(named, given)
 	named[directory.CustomerAttribute] = resolved[directory.CustomerAttribute]
-	return Reset{set, named}
+	maps.DeleteFunc(named, func(_, value string) bool { return value == "" })
+
+	return Reset{named, slices.ContainsFunc(slices.Collect(maps.Keys(named)), isCaller)}
 }
 
 // Reaches reports whether the reset fills the limit of a policy that matches.
@@ -41,20 +46,16 @@ func (r Reset) WouldReach(p *quota.Policy, added []string) bool {
 	return slices.ContainsFunc(p.Key, identifies) || isOnlyFor(directory.CustomerAttribute) || isOnlyFor(directory.KeyAttribute)
 }
 
-// isGroup reports whether an attribute names a kind of request or of customer. Beside a customer,
-// so does any that policies tell apart by its value, such as a tier.
+// isGroup reports whether an attribute names a kind of request or of customer. Beside a caller,
+// so does any other, such as a model or a tier.
 func (r Reset) isGroup(name string) bool {
-	switch {
-	case IsRoute(name), name == "method", name == "plan":
-		return true
-	case name == directory.CustomerAttribute, name == directory.KeyAttribute, name == "ip":
-		return false
-	case r.named[directory.CustomerAttribute] == "" && r.named[directory.KeyAttribute] == "":
-		return false
+	if r.namesCaller {
+		return !isCaller(name)
 	}
-
-	return slices.ContainsFunc(r.set.Policies, func(p quota.Policy) bool {
-		pattern := p.Match[name]
-		return (pattern != "" && pattern != "*") || len(p.MatchAny[name]) > 0
-	})
+	return IsRoute(name) || name == "method" || name == "plan"
 }
+
+var callerName = regexp.MustCompile(`(?i)^(ip|(customer|tenant|account|user|email)[_.-]?(id|name)?)$`)
+
+// isCaller reports whether an attribute is known to say who is calling.
+func isCaller(name string) bool { return callerName.MatchString(name) || secrecy.InRequest(name) }

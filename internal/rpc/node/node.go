@@ -139,7 +139,7 @@ func resetTargets(index *quota.Index, m *weirv1.ResetRequest, resolved map[strin
 		return slices.Compact(slices.Sorted(slices.Values(named)))
 	}
 
-	own := subject.NewReset(index.Set(), m.GetAttributes(), resolved)
+	own := subject.NewReset(m.GetAttributes(), resolved)
 	for _, l := range index.Resolve(resolved) {
 		if own.Reaches(l.Policy) {
 			ids = append(ids, l.Policy.ID)
