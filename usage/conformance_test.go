@@ -38,6 +38,7 @@ func TestConformance(t *testing.T) {
 			"exports hold each entry once":    testExport,
 			"retention spares credits":        testRetention,
 			"short periods can go sooner":     testShortRetention,
+			"a row keeps its name":            testRowKeepsItsName,
 			"grants are idempotent":           testGrants,
 			"grants follow the billing day":   testGrantPeriod,
 			"bad input changes nothing":       testBadInput,

@@ -9,8 +9,8 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// CustomerIn is Customer for one period, or else for the customer's latest one. The rows of a quota that
-// an earlier release has counted may have another name. It is for Weir's own use.
+// CustomerIn is Customer for one period, or else for the customer's latest one. A row keeps the name that it
+// began with, which an upgrade or a new secret may have changed since. It is for Weir's own use.
 func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attributes map[string]string) ([]string, error) {
 	current, err := l.Customer(ctx, meter, attributes)
 	if err != nil {
@@ -18,21 +18,18 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 	}
 	set, err := l.policies.Newest(ctx)
 	p := meters(set)[meter]
-	if p == nil || p.Former.Rules == 0 {
+	if p == nil {
 		return current, err
 	}
 
-	waiting := *p
-	waiting.Former = keying.Former{Rules: p.Former.Rules}
-	limit := quota.Limit{Policy: &waiting, Numbers: &p.Numbers}
-	former := limit.Account(attributes, time.Now()).Customer
-	if slices.Equal(former, current) {
+	earlier := slices.DeleteFunc(earlierNames(*p, attributes), func(name []string) bool { return slices.Equal(name, current) })
+	if len(earlier) == 0 {
 		return current, nil
 	}
 
 	name := current
 	var latest string
-	for _, candidate := range [][]string{former, current} {
+	for _, candidate := range append(earlier, current) {
 		found, err := l.store.Find(ctx, Query{Filter: Filter{Meter: meter, Period: period, Customer: candidate}, Order: NewestFirst, Limit: 1, NamesOnly: true})
 		if err != nil {
 			return nil, err
@@ -43,4 +40,14 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 		}
 	}
 	return name, nil
+}
+
+// earlierNames returns a customer's name under the quota's former keys, and from before it had secrets.
+func earlierNames(p quota.Policy, attributes map[string]string) [][]string {
+	open := p
+	open.Secret = []string{}
+
+	p.Former = keying.Former{Rules: p.Former.Rules}
+	former := quota.Limit{Policy: &p, Numbers: &p.Numbers}
+	return slices.CompactFunc([][]string{former.Account(attributes, time.Now()).Customer, open.Customer(attributes)}, slices.Equal)
 }
