@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -69,11 +70,16 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 		return nil, err
 	}
 
+	now := time.Now()
+	expired, err := l.retentionWarnings(ctx, r.Filter, now)
+	if err != nil {
+		return nil, err
+	}
+
 	var file rowWriter = &jsonWriter{w: w}
 	if r.Format == CSV {
 		file = newCSVWriter(w, r)
 	}
-	now := time.Now()
 	write := func(entries []Entry) error {
 		names, err := r.namesOf(ctx, entries)
 		if err != nil {
@@ -104,7 +110,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			return nil, err
 		}
 	}
-	return append(doubts.Warnings(), reading.Warnings()...), file.close()
+	return slices.Concat(expired, doubts.Warnings(), reading.Warnings()), file.close()
 }
 
 // withBridge returns a filter for each label that an export takes.
