@@ -30,7 +30,7 @@ func (q *OverrideQuery) Matches(o *quota.Override) bool {
 	return (q.Policy == "" || o.Policy == q.Policy) &&
 		len(o.Key) >= len(q.Key) && slices.Equal(o.Key[:len(q.Key)], q.Key) &&
 		(q.Search == "" || slices.ContainsFunc(o.Key, q.finds) ||
-			strings.HasPrefix(q.Search, keyhash.Prefix) && slices.Contains(auditKey(nil, o.Key), q.Search))
+			(strings.HasPrefix(q.Search, keyhash.Prefix) && slices.Contains(auditKey(nil, o.Key), q.Search)))
 }
 
 func (q *OverrideQuery) finds(value string) bool {

@@ -2,6 +2,8 @@ package app_test
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,9 +39,14 @@ func viewerLearnsNoSecret(t *testing.T, s *secured, n *securedNode) {
 		_, err := editor.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: &weirv1.Override{Policy: "p", Key: []string{secret}, Numbers: numbers}})
 		require.NoError(t, err)
 	}
+	await(t, func(c *assert.CollectT) { // only a recent check tells the value behind a digest
+		_, err := weirv1connect.NewLimiterServiceClient(s.as(t, "caller"), n.url).Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"k": "hush-1"}})
+		require.NoError(c, err)
+	})
 	_, err = weirv1connect.NewBlockServiceClient(s.as(t, "editor"), s.coordinator).SetBlock(ctx, &weirv1.SetBlockRequest{Attribute: "k", Value: "hush-1"})
 	require.NoError(t, err)
 
+	slices.SortFunc(secrets, func(a, b string) int { return strings.Compare(keyhash.Digest(a), keyhash.Digest(b)) })
 	request := &weirv1.ListOverridesRequest{Limit: 1}
 	for _, secret := range secrets {
 		page, err := policies.ListOverrides(ctx, request)
@@ -54,9 +61,11 @@ func viewerLearnsNoSecret(t *testing.T, s *secured, n *securedNode) {
 	}
 	_, err = policies.ListOverrides(ctx, &weirv1.ListOverridesRequest{After: &weirv1.Override{Policy: "p", Key: []string{"hush-15"}}})
 	require.Equal(t, connect.CodeInvalidArgument, connect.CodeOf(err), "paging must not bisect a secret")
-	page, err := editor.ListOverrides(ctx, &weirv1.ListOverridesRequest{Search: "sh-2"})
+	page, err := editor.ListOverrides(ctx, &weirv1.ListOverridesRequest{Search: "hush-2"})
 	require.NoError(t, err)
-	require.Equal(t, []string{"hush-2"}, page.GetOverrides()[0].GetKey(), "programs that manage overrides get what they stored")
+	require.NotContains(t, page.String(), "hush")
+	_, err = editor.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: &weirv1.Override{Policy: "p", Key: page.GetOverrides()[0].GetKey()}})
+	require.NoError(t, err, "programs that manage overrides can send back the key that was listed")
 
 	digest := keyhash.Digest("hush-1")
 	await(t, func(c *assert.CollectT) {

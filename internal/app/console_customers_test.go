@@ -277,7 +277,8 @@ func (d *supportDesk) searchOverrides(t *testing.T) {
 
 	rows := d.download(t, "overrides.csv")
 	require.Len(t, rows, 28)
-	assert.Equal(t, [][]string{{"monthly", "acme", `{"limit":77}`, "", "editor", "'=1+1"}, {"per-key", digest, `{"unlimited":true}`, "", "editor", "'=1+1"}}, rows[1:3])
+	assert.Equal(t, []string{"monthly", "acme", `{"limit":77}`, "", "editor", "'=1+1"}, rows[1])
+	assert.Contains(t, rows, []string{"per-key", digest, `{"unlimited":true}`, "", "editor", "'=1+1"})
 }
 
 func (d *supportDesk) purgeDenials(t *testing.T) {

@@ -557,7 +557,7 @@ type Override struct {
 	// Policy id.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Key holds the values that the policy counts by, in the policy's order. A secret one may be given as
-	// its digest, and is listed as that for a token without the role editor.
+	// its digest, and is listed as that, or for an editor as the hashes that are stored.
 	Key []string `protobuf:"bytes,2,rep,name=key,proto3" json:"key,omitempty"`
 	// Numbers replace the policy's: the same fields, such as capacity and refillPerMinute.
 	Numbers *structpb.Struct `protobuf:"bytes,3,opt,name=numbers,proto3" json:"numbers,omitempty"`
@@ -830,7 +830,7 @@ type ListOverridesRequest struct {
 	// Key lists only overrides whose key starts with these values.
 	Key []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`
 	// Search lists only overrides with a key value that contains this text, or has this digest.
-	// Without the role editor, a secret value has to equal the text.
+	// A secret value has to equal the text.
 	Search        string `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

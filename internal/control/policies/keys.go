@@ -106,7 +106,7 @@ func (k overrideKeys) find(ctx context.Context, q policystore.OverrideQuery, see
 	return k.searchForViewer(ctx, q)
 }
 
-// cursor returns the override behind which a listing continues. The order is that of the real
+// cursor returns the override behind which a listing continues. The order is that of the stored
 // values, so a viewer who could name any value would find a secret by bisection.
 func (k overrideKeys) cursor(ctx context.Context, after quota.Override, seesSecrets bool) (quota.Override, error) {
 	o := quota.Override{Policy: after.Policy, Key: slices.Clone(after.Key)}
@@ -126,7 +126,14 @@ func (k overrideKeys) cursor(ctx context.Context, after quota.Override, seesSecr
 		}
 		o.Key[i] = value
 	}
-	return o, nil
+
+	p := k.set.Policy(o.Policy)
+	if p == nil || slices.Equal(p.SealedKey(o.Key), o.Key) {
+		return o, nil
+	}
+	stored, err := k.Store.StoredKey(ctx, p, o.Key) // an editor may give a secret that is stored as its hashes
+	o.Key = stored
+	return o, err
 }
 
 // searchForViewer is Store.FindOverrides, except that it finds a secret only by all of it. Its parts would spell it out.
