@@ -15,14 +15,11 @@ var (
 	label = regexp.MustCompile(`^[A-Za-z_-]{0,15}\d? ?\*?$`)
 )
 
-// hideCredentials makes the key attributes secret that may hold credentials.
+// hideCredentials makes the key attributes secret that may hold credentials without a name that says so.
 func (i *importer) hideCredentials(p *quota.Policy) {
 	for _, name := range p.Key {
-		anyHeader := generatedKey.MatchString(name) && p.Match[name] == ""
-		if anyHeader || (secrecy.InRequest(name) && name != "apiKey") { // apiKey is always secret
+		if generatedKey.MatchString(name) && p.Match[name] == "" {
 			p.Secret = append(p.Secret, name)
-		}
-		if anyHeader {
 			i.note(p.ID, name+" may hold credentials, so reports show only digests; if it does not, remove it from secret")
 		}
 	}
