@@ -11,6 +11,11 @@ cd "$(dirname "$0")/.."
 # Each function suite_NAME is a suite.
 suite_clients() { scripts/clients.sh test; }
 
+suite_compose() {
+	use compose
+	go_test -tags interop -run '^TestInteropCompose' ./examples
+}
+
 suite_gateways() {
 	need curl curl
 	need haproxy haproxy

@@ -100,7 +100,7 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	}
 
 	start := m.page.Section(t, "Start Weir")
-	function, login, _ := strings.Cut(start.Blocks(t, "sh")[1], "\n")
+	function, login, _ := strings.Cut(start.Blocks(t, "sh")[1], "\n)\n")
 	host, port, err := net.SplitHostPort(database)
 	require.NoError(t, err)
 	docker := fmt.Sprintf(`docker() (cd / && case "$*" in
@@ -109,7 +109,7 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 		*) false ;;
 	esac)`, host, port, filepath.Dir(harness.PostgresCommand(t.Context(), "psql").Path))
 	profile := filepath.Join(m.Dir, "profile")
-	require.NoError(t, os.WriteFile(profile, []byte(docker+"\n"+function+"\n"), 0o600))
+	require.NoError(t, os.WriteFile(profile, []byte(docker+"\n"+function+"\n)\n"), 0o600))
 	m.shell = append(m.shell, "BASH_ENV="+profile)
 	token, err := m.output(t.Context(), login+"echo $WEIR_TOKEN")
 	require.NoError(t, err)

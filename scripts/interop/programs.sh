@@ -20,6 +20,7 @@ use() {
 		etcd) provide from_conda etcd 3.4.16 etcd --version ;;
 		kubernetes) provide from_conda kubernetes-server 1.34.3 kube-apiserver --version ;;
 		kubectl) provide from_conda kubernetes-client 1.34.3 kubectl version --client ;;
+		compose) provide from_conda docker-compose 5.5.1 docker-compose version ;;
 		buf) provide from_conda buf 1.66.0 buf --version ;;
 		helm) provide from_conda kubernetes-helm 4.2.0 helm version ;;
 		golangci-lint) provide from_conda golangci-lint 2.12.2 golangci-lint version ;;

@@ -1,0 +1,1 @@
+../../../invoice/send-usage.sh
