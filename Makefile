@@ -53,6 +53,7 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bench/page.sh bench/round-trip.sh
 	bench/page.sh bench/speed.sh
 	bench/speed.sh envoy
+	bench/page.sh bench/includes.sh
 	bench/page.sh bench/proxy.sh
 	bench/page.sh bench/nodes.sh
 	bench/overload.sh

@@ -134,8 +134,7 @@ func playFloods(t *lab.Trial, flags *lab.Flags) {
 	atOneAddress := flags.Bool("one-address", false, "play only the floods through nginx with two nodes at one address")
 	flags.Parse()
 	t.Expect(*duration >= time.Second && *duration <= 30*time.Second, "-duration is %s; use 1s to 30s, in which the other customers stay within their limits", duration)
-	row := t.Table("gateway, connections", "flood: sent|%d", "flood: reached the app|%d", "limit|%d", "guesses|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f",
-		"unbilled|%d", "scripts per check|%.3f", "node: peak RSS (MiB)|%d")
+	row := floodTable(t)
 
 	all := floods()
 	if *atOneAddress {
@@ -151,6 +150,11 @@ func playFloods(t *lab.Trial, flags *lab.Flags) {
 	if selects(loginFloodName) && !*atOneAddress {
 		t.Run(loginFloodName, func(t *lab.Trial) { playLoginFlood(t, *weir, *loginApp, *duration) })
 	}
+}
+
+func floodTable(t *lab.Trial) lab.Table {
+	return t.Table("gateway, connections", "flood: sent|%d", "flood: reached the app|%d", "limit|%d", "guesses|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f",
+		"unbilled|%d", "scripts per check|%.3f", "node: peak RSS (MiB)|%d")
 }
 
 func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {

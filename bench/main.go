@@ -23,7 +23,7 @@ var commands = map[string]lab.Command{
 	// Benchmarks and failure tests that start their own clusters.
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds,
 	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess, "proxy": proxyCosts,
-	"outages": playOutages, "flood": playFloods, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
+	"outages": playOutages, "flood": playFloods, "includes": compareIncludes, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
 	"busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "zone-shift": playZoneShift, "new-region": playNewRegion,
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
 	// A replay of recorded traffic, which needs no servers.
