@@ -109,8 +109,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	p.chain.ServeHTTP(w, r)
 
-	if x.outcome == notForwarded {
-		discardUpload(w, r)
+	if x.upload != nil && !x.upload.complete.Load() {
+		discardUpload(w, r, x.upload.ReadCloser)
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 	idleTimeout = 11 * time.Minute
 )
 
-// discardWait is how long a refusal waits for the rest of its request's body.
+// discardWait is how long an early answer waits for the rest of its request's body.
 const discardWait = 2 * time.Second
 
 const (
@@ -56,16 +56,16 @@ func countPanics(next http.Handler) http.Handler {
 	})
 }
 
-// discardUpload reads the body of a refused request, while the refusal is still in net/http's buffer.
-// Closing a connection with unread data resets it, and a gateway would then lose the refusal.
-func discardUpload(w http.ResponseWriter, r *http.Request) {
+// discardUpload reads the rest of a body that a denial, or the app's early answer, has left unread.
+// Closing a connection with unread data resets it, and a gateway would then lose the answer.
+func discardUpload(w http.ResponseWriter, r *http.Request, body io.Reader) {
 	awaitsAnswer := r.Header.Get("Expect") != ""
-	if r.ProtoMajor != 1 || r.ContentLength == 0 || awaitsAnswer {
+	if r.ProtoMajor != 1 || awaitsAnswer {
 		return
 	}
 
 	if http.NewResponseController(w).SetReadDeadline(time.Now().Add(discardWait)) == nil {
-		_, _ = io.Copy(io.Discard, r.Body) // after an error, net/http answers and closes the connection
+		_, _ = io.Copy(io.Discard, body) // after an error, net/http answers and closes the connection
 	}
 }
 

@@ -67,6 +67,21 @@ func TestARefusedUploadGetsItsAnswer(t *testing.T) {
 	}
 }
 
+func TestAnUploadGetsTheAppsEarlyAnswer(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
+		control := http.NewResponseController(w)
+		assert.NoError(t, control.EnableFullDuplex())
+		w.Header().Set("Content-Length", "0")
+		w.WriteHeader(http.StatusRequestEntityTooLarge)
+		assert.NoError(t, control.Flush())
+		_, _ = io.Copy(io.Discard, r.Body)
+	})
+
+	refused := s.send("POST /", "Content-Length: 33554432", "Connection: close").write(strings.Repeat("x", 32<<20))
+	assert.Equal(t, http.StatusRequestEntityTooLarge, refused.reply().StatusCode)
+}
+
 // beginShutdown returns once the proxy accepts no connections. The channel is closed when it has stopped.
 func (s *site) beginShutdown(grace context.Context) <-chan struct{} {
 	closed := make(chan struct{})
