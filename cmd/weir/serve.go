@@ -29,6 +29,9 @@ func (c *cli) servers() (commands []*cobra.Command) {
 	} {
 		var profiles profiler
 		cmd := c.local(s.use, s.short, func(ctx context.Context) error {
+			ctx, release := untilHangup(ctx)
+			defer release()
+
 			app.LimitMemory()
 			return profiles.during(ctx, s.server.Run)
 		})
