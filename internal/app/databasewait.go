@@ -29,7 +29,7 @@ func (d *Database) Await(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		defer pool.Close()
+		defer closePools(pool)
 		ctx, cancel := context.WithTimeout(ctx, connectWait)
 		defer cancel()
 		return pool.Ping(ctx)

@@ -93,9 +93,23 @@ func (d *Database) openPools(ctx context.Context, traces export.Traces) (_ *pool
 	return p, nil
 }
 
-func (p *pools) close() {
-	p.work.Close()
-	p.watch.Close()
+func (p *pools) close() { closePools(p.work, p.watch) }
+
+// closeWait is ample for a server that answers.
+const closeWait = 250 * time.Millisecond
+
+// closePools does not wait for a server that hangs, to which pgx gives 15 s to confirm that a query is cancelled.
+func closePools(all ...*pgxpool.Pool) {
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		background.Parallel(all, func(_ int, pool *pgxpool.Pool) { pool.Close() })
+	}()
+
+	select {
+	case <-closed:
+	case <-time.After(closeWait):
+	}
 }
 
 // watchForSilence pings on one connection until ctx ends. It never gives up on a ping, so

@@ -11,6 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/base/logs"
+	"github.com/weirhq/weir/internal/model/report"
 )
 
 const (
@@ -61,6 +62,10 @@ func (p *checkpoints) replace(ctx context.Context, verified []int64, next int64)
 	p.mu.Lock()
 	p.held = append(slices.DeleteFunc(p.held, func(n int64) bool { return slices.Contains(verified, n) }), next)
 	p.mu.Unlock()
+	if report.IsForCheck(ctx) { // Redis may hang, and gets the next checkpoint
+		return
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	_ = p.Store.ReplaceCheckpoints(ctx, verified, next)

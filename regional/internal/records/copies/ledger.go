@@ -27,6 +27,8 @@ type Ledger struct {
 	// down says that a report failed and none has succeeded since it began, and late that the last read took too long for a check.
 	down, late atomic.Bool
 	replies    atomic.Int64 // counts the reports that succeeded
+	// givenUp says that a report has met closingTimeout, so that no further one delays the stop.
+	givenUp atomic.Bool
 }
 
 func newLedger(c *Config) *Ledger {
@@ -41,8 +43,8 @@ const maxLedgerReads = 32
 const (
 	// ReportTimeout tells a failed ledger from a slow one, which all nodes have to share.
 	ReportTimeout = 30 * time.Second
-	// closingTimeout ends a report when the node stops.
-	closingTimeout = 5 * time.Second
+	// closingTimeout ends a report when the node stops. The last report then has its usage.
+	closingTimeout = time.Second
 )
 
 // Report returns one compared record for each usage, or none and an error.
@@ -50,7 +52,8 @@ func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.D
 	calling, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(l.work.Context(), func() {
-		if background.Sleep(calling, closingTimeout) {
+		if l.givenUp.Load() || background.Sleep(calling, closingTimeout) {
+			l.givenUp.Store(true)
 			cancel()
 		}
 	})()
@@ -139,7 +142,7 @@ func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (record quota.Reco
 	}
 	defer func() { <-l.reads }()
 
-	records, err := l.client.ReportUsage(ctx, []quota.Usage{u})
+	records, err := l.client.ReportUsage(report.ForCheck(ctx), []quota.Usage{u})
 	if err != nil || len(records) != 1 {
 		return record, false
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records/known"
@@ -69,7 +70,7 @@ func (hd *Holder) ask(ctx context.Context, h *known.HeldRecord, whom reach) bool
 
 // askAll makes one call to each region for a batch. The ledger is asked for the records that still lack an answer.
 func (hd *Holder) askAll(open map[*known.HeldRecord]*question) {
-	ctx := context.Background()
+	ctx := report.ForCheck(context.Background())
 	batches := slices.Collect(slices.Chunk(slices.Collect(maps.Keys(open)), askBatch))
 
 	background.Parallel(batches, func(_ int, records []*known.HeldRecord) {
