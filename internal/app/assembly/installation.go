@@ -15,7 +15,12 @@ func (c *Config) installation(ctx context.Context, before *follow.Snapshot, stor
 	if c.Policies != "" {
 		return &follow.Installation{}, nil
 	}
-	return follow.JoinInstallation(ctx, before.Installation, extra.Of(store).Claim)
+	installation, err := follow.JoinInstallation(ctx, before.Installation, extra.Of(store).Claim)
+	if err != nil {
+		return nil, err
+	}
+	installation.Grace = c.Grace()
+	return installation, nil
 }
 
 // watchSharers looks for another environment on the node's Redis. The grace outlasts the mark of a secret or a file that was replaced.

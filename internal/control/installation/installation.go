@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
@@ -41,36 +40,12 @@ type Past struct {
 // Store is a database's identity.
 type Store struct {
 	Rows Backend
-	// foreign is the last node that may belong to another installation. Only New sets it.
-	foreign *atomic.Pointer[sighting]
+	// seen is nil unless New has made the store.
+	seen *sightings
 }
 
-type sighting struct {
-	installation string
-	at           time.Time
-}
-
-// sightingLife lets a node, which retries each second, try its other coordinators in between.
-const sightingLife = 15 * time.Second
-
-// New returns a store that can note the nodes of other installations.
-func New(rows Backend) Store { return Store{Rows: rows, foreign: &atomic.Pointer[sighting]{}} }
-
-// NoteNode records that a node of an installation wants to follow this coordinator.
-func (s Store) NoteNode(installation string) { s.foreign.Store(&sighting{installation, time.Now()}) }
-
-// Foreign returns the installation of nodes that have lately asked in vain to follow this database, if there are any.
-func (s Store) Foreign(ctx context.Context) (installation string, found bool) {
-	if s.foreign == nil {
-		return "", false
-	}
-	last := s.foreign.Load()
-	if last == nil || time.Since(last.at) > sightingLife {
-		return "", false
-	}
-	own, err := s.ID(ctx)
-	return last.installation, err == nil && own != last.installation
-}
+// New returns a store that can note the nodes that call.
+func New(rows Backend) Store { return Store{Rows: rows, seen: &sightings{}} }
 
 // NewID returns an id that no installation has.
 func NewID() string { return keyhash.Of(rand.Text()).Hex() }
@@ -89,6 +64,11 @@ func (s Store) Adopt(ctx context.Context, id, author, message string) (former st
 	if former, err = s.ID(ctx); err != nil || former == id {
 		return former, err
 	}
+	if s.isAbandoned(id) {
+		return "", fmt.Errorf("%w: installation: no node waits for %s any more, and the nodes that follow this database would stop doing so; "+
+			"nothing needs to be adopted, unless that installation has other nodes, which you must start first", quota.ErrInvalid, id)
+	}
+
 	entry := policystore.AuditEntry{ID: rand.Text(), Time: time.Now().UTC(), Actor: author, Kind: auditKind, Action: "adopt", Subject: id, Message: message}
 	if entry.Before, err = json.Marshal(map[string]string{"id": former}); err != nil {
 		return "", err

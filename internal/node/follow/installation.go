@@ -23,11 +23,16 @@ const (
 // Installation is the installation to which a node belongs: the one that first gave it policies.
 // Until then, the node accepts only the one that uses its Redis, if any does. It is safe for concurrent use.
 type Installation struct {
+	// Grace outlasts a claim to Redis that nobody renews. Set it before any call to a coordinator.
+	Grace time.Duration
+
 	claim func(ctx context.Context, installation string) (owner string, err error)
 
 	mu        sync.Mutex
 	id, redis string
-	refusals  map[string]refusal // by the coordinator's address
+	// redisSince is when the node first saw that owner of Redis.
+	redisSince time.Time
+	refusals   map[string]refusal // by the coordinator's address
 }
 
 type refusal struct {
@@ -55,8 +60,9 @@ func (i *Installation) ClaimRedis(ctx context.Context) (own, owner string) {
 	owner, err := i.claim(ctx, own)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if err == nil {
+	if err == nil && owner != i.redis {
 		i.redis = owner
+		i.redisSince = time.Now()
 	}
 	return own, i.redis
 }
@@ -67,16 +73,19 @@ func (i *Installation) own() string {
 	return i.id
 }
 
-func (i *Installation) expected() string {
+// expected returns the node's side of a comparison with a database.
+func (i *Installation) expected() wire.InstallationError {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return cmp.Or(i.id, i.redis)
+	return wire.InstallationError{Node: cmp.Or(i.id, i.redis), Unsettled: i.id == "" && time.Since(i.redisSince) < i.Grace}
 }
 
 // Verify refuses a database of another installation. An older coordinator names none.
 func (i *Installation) Verify(database string) error {
-	if expected := i.expected(); database != "" && expected != "" && database != expected {
-		return wire.InstallationError{Node: expected, Database: database}
+	ids := i.expected()
+	ids.Database = database
+	if database != "" && ids.Node != "" && database != ids.Node {
+		return ids
 	}
 	return nil
 }
@@ -95,7 +104,9 @@ func (i *Installation) Refusals() map[string]wire.InstallationError {
 	maps.DeleteFunc(i.refusals, func(_ string, r refusal) bool { return time.Since(r.at) > refusalLife })
 	all := map[string]wire.InstallationError{}
 	for address, r := range i.refusals {
-		all[address] = r.InstallationError
+		if !r.Unsettled {
+			all[address] = r.InstallationError
+		}
 	}
 	return all
 }
@@ -122,15 +133,20 @@ type namingTransport struct {
 }
 
 func (t namingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	id := t.expected()
-	if id == "" {
+	ids := t.expected()
+	if ids.Node == "" {
 		return t.next.RoundTrip(r)
 	}
 	r = r.Clone(r.Context())
-	r.Header.Set(wire.InstallationHeader, id)
+	r.Header.Set(wire.InstallationHeader, ids.Node)
+	if ids.Unsettled {
+		r.Header.Set(wire.UnsettledHeader, "true")
+	}
+
 	response, err := t.next.RoundTrip(r)
 	if err == nil && response.Header.Get(wire.InstallationHeader) != "" {
-		t.noteAnswer(r.URL.Host, wire.InstallationError{Node: id, Database: response.Header.Get(wire.InstallationHeader)})
+		ids.Database = response.Header.Get(wire.InstallationHeader)
+		t.noteAnswer(r.URL.Host, ids)
 	}
 	return response, err
 }

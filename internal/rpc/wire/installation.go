@@ -5,8 +5,15 @@ import "fmt"
 // InstallationHeader carries the installation of a node in its calls to coordinators, and that of the database in the answer.
 const InstallationHeader = "Weir-Installation"
 
+// UnsettledHeader says that a node knows its installation only from a claim in Redis, which may be about to expire.
+const UnsettledHeader = "Weir-Installation-Unsettled"
+
 // InstallationError says that a coordinator's database is not the one to which a node belongs.
-type InstallationError struct{ Node, Database string }
+type InstallationError struct {
+	Node, Database string
+	// Unsettled is the meaning of UnsettledHeader.
+	Unsettled bool
+}
 
 // Cause describes the mistake.
 func (o InstallationError) Cause() string {
@@ -15,6 +22,9 @@ func (o InstallationError) Cause() string {
 
 // Remedy names the ways out.
 func (o InstallationError) Remedy() string {
+	if o.Unsettled {
+		return "wait: if no other node of that installation uses the Redis, this node joins the database within 25 s"
+	}
 	return fmt.Sprintf("correct the coordinator's --postgres, or the node's --coordinator or --redis; if that database replaces the former one, run weir restore adopt %s; "+
 		"to move the node to the other installation, stop it, delete its snapshot and give it that installation's Redis", o.Node)
 }
