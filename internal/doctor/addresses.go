@@ -13,6 +13,11 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+// portProxyRemedy precedes the advice to trust an address, since a node cannot tell who wrote a header.
+const portProxyRemedy = "do not trust the address of a Docker bridge, such as 172.17.0.1, or a TCP balancer: " +
+	"Docker's port proxy and such balancers set no X-Forwarded-For, so clients could choose their address; " +
+	"instead, run the gateway with network_mode: host, or have the balancer keep the clients' addresses"
+
 // SharedAddresses reports the limits by address that seem to count proxies instead of clients.
 // listed is --trusted-proxies.
 func SharedAddresses(shared func() map[string][]string, index func() *quota.Index, listed headers.Proxies) Check {
@@ -26,7 +31,8 @@ func SharedAddresses(shared func() map[string][]string, index func() *quota.Inde
 
 			var f Findings
 			f.notice("shared-address", fmt.Sprintf("policy %s keeps denying, and nearly all of its checks have %s", id, describeAddresses(addresses, secrets)),
-				"if that is a load balancer or proxy, all its clients share a limit, and a block would deny them all; make it send X-Forwarded-For; "+
+				"if that is a load balancer or proxy, all its clients share a limit, and a block would deny them all; "+portProxyRemedy+"; "+
+					"trust only a proxy that sets X-Forwarded-For: "+
 					"behind nginx, Caddy, HAProxy or Traefik, "+trustRemedy(listed, addresses, secrets[block.AddressAttribute])+"; "+
 					"Traefik also needs trustForwardHeader; in Envoy, raise xff_num_trusted_hops; "+
 					"in middleware, add it to the trusted proxies; see docs/runbook.md#weirsharedaddress")

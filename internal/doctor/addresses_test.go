@@ -108,6 +108,18 @@ func TestTheRemedyForABalancerAdmitsEveryLogin(t *testing.T) {
 	}
 }
 
+// The node sees the same checks as behind a balancer, but the clients have written the header.
+func TestTheRemedyWarnsOfDockersPortProxy(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		statuses, findings := newLoginSite(t, "", "").logIn(t, []string{"172.18.0.1"})
+
+		assert.Equal(t, 5, statuses[http.StatusOK], "invented addresses pass no limit")
+		require.Len(t, findings, 1)
+		assert.Regexp(t, `do not trust the address of a Docker bridge.*network_mode: host.*trust only a proxy that sets X-Forwarded-For.*--trusted-proxies=`,
+			findings[0].GetRemedy())
+	})
+}
+
 func TestDeniedClientsAreNoBalancer(t *testing.T) {
 	for name, clients := range map[string][]string{
 		"two on the internet": numbered("198.51.100.%d", 2),

@@ -31,7 +31,8 @@ func (p *Proxy) peerOf(r *http.Request) peer {
 	listed := p.config.Proxies.Trust(address)
 
 	if !listed && len(r.Header["X-Forwarded-For"]) > 0 && headers.Private.Trust(address) {
-		p.log.Warn(r.Context(), "ignoring X-Forwarded-For; if the peer is your gateway or load balancer, list it in --trusted-proxies", "peer", address)
+		p.log.Warn(r.Context(), "ignoring X-Forwarded-For; if the peer is your gateway or load balancer, and sets that header, list it in --trusted-proxies; "+
+			"do not list a Docker bridge, whose port proxy passes on what clients send", "peer", address)
 	}
 	return peer{address, listed}
 }
