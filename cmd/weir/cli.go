@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/version"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
@@ -88,7 +89,7 @@ func (c *cli) run(ctx context.Context, args []string) int {
 	}
 	errors.As(err, &exit)
 	if exit.error != nil {
-		fmt.Fprintln(c.err, exit.error)
+		fmt.Fprintln(c.err, files.Explain(exit.error))
 	}
 	return exit.code
 }
@@ -107,6 +108,14 @@ type call struct {
 	*cli
 	connection
 	server, output string
+}
+
+// open validates the server's URL, and prepares the connection.
+func (c *call) open() error {
+	if err := wire.CheckURL("--server or WEIR_SERVER", c.server); err != nil {
+		return exitError{misuse, err}
+	}
+	return c.connection.open()
 }
 
 // callFunc is the body of such a command.

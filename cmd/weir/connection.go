@@ -1,10 +1,12 @@
 package main
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/middleware"
@@ -32,9 +34,13 @@ func (c *connection) open() (err error) {
 		return err
 	}
 	if c.tokenFile != "" { // a file of cluster secrets has two lines during a rotation
-		first, _, _ := strings.Cut(c.token, "\n")
-		c.token = strings.TrimSpace(first)
+		c.token, _, _ = strings.Cut(c.token, "\n")
 	}
+	c.token = strings.TrimSpace(c.token)
+	if !httpguts.ValidHeaderFieldValue(c.token) {
+		return errors.New("--token or WEIR_TOKEN must hold one token on one line")
+	}
+
 	if c.certificates, err = credentials.LoadTLS(c.tls); err != nil {
 		return err
 	}

@@ -57,10 +57,12 @@ func (c *cli) bootstrapToken() *cobra.Command {
 	cmd := c.ask("bootstrap NAME", "Create an admin token with the cluster secret or database access", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		secrets, err := credentials.LoadSecrets(source)
 		created := &weirv1.CreateTokenResponse{}
-		switch {
+		switch newline := credentials.Newline("--secret", source.Secret); {
 		case err != nil:
 		case database.IsSet():
 			created.Secret, err = database.CreateToken(ctx, policystore.Token{Name: args[0], Role: policystore.Admin})
+		case newline != nil:
+			err = newline
 		case secrets.Primary() != "":
 			c.token = secrets.Primary()
 			created, err = c.tokens().CreateToken(ctx, &weirv1.CreateTokenRequest{Token: &weirv1.Token{Name: args[0], Role: policystore.Admin}})

@@ -3,6 +3,8 @@ package inprocess
 import (
 	"cmp"
 	"regexp"
+
+	"github.com/weirhq/weir/internal/base/files"
 )
 
 // fieldOfFlag translates the errors that this package shares with weir regional.
@@ -60,5 +62,5 @@ func withFields(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fieldError{err}
+	return fieldError{files.Explain(err)}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,7 +52,8 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 		}
 		return s
 	}
-	w := doctor.NewWatch(c.Name, c.Grace(), reg)
+	w := c.NewWatch(reg, map[string]string{"--postgres-file": c.Database.file, "PGPASSFILE": os.Getenv("PGPASSFILE")})
+	w.AtOnce(doctor.StaleFiles(c.tokens.paths()))
 	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
 	w.AfterGrace(doctor.GossipUDP(g))

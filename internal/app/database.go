@@ -1,8 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -20,6 +22,8 @@ import (
 type Database struct {
 	url, file string
 	poolSize  int32
+	// warned has the password examined once, however many pools are opened.
+	warned sync.Once
 }
 
 // Register adds the flags.
@@ -37,9 +41,14 @@ func (d *Database) URL() (string, error) {
 	if err != nil || url == "" {
 		return "", err
 	}
-	if _, err := pgconfig.Parse(url); err != nil {
-		return "", fmt.Errorf("%w: --postgres: %w", quota.ErrInvalid, err)
+	config, err := pgconfig.Parse(url)
+	if err != nil {
+		return "", fmt.Errorf("%w: --postgres: %w", quota.ErrInvalid, cmp.Or(credentials.Newline("the URL", url), err))
 	}
+
+	d.warned.Do(func() {
+		credentials.WarnOfNewline(nil, "the password in PGPASSWORD or --postgres", config.ConnConfig.Password)
+	})
 	return url, nil
 }
 
@@ -79,7 +88,7 @@ func (d *Database) hasPolicies(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	defer pool.Close()
+	defer closePools(pool)
 
 	revisions, err := control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store.History(ctx, 0, 1)
 	return err == nil && len(revisions) > 0

@@ -87,6 +87,7 @@ func (p *proxyProcess) reloadToken() error {
 	if err != nil {
 		return err
 	}
+	token = strings.TrimSpace(token)
 	if !httpguts.ValidHeaderFieldValue(token) {
 		return errors.New("--token or --token-file must hold one token on one line")
 	}
@@ -132,7 +133,10 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 	// Readiness does not depend on the nodes, or their outage would take every proxy out of service.
 	endpoints := http.NewServeMux()
 	member.HandleOps(endpoints, p.registry, member.UntilStopping(signal, func() error { return nil }))
-	group.Go(new(member.Settings).ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
+	settings := &member.Settings{Name: host, TLS: p.tls}
+	watch := settings.NewWatch(p.registry, map[string]string{"--token-file": p.tokenFile})
+	group.Go(func() error { watch.Run(running); return nil })
+	group.Go(settings.ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
 	group.Go(func() error { return serve.HTTP(running, admin, endpoints) })
 	group.Go(func() error {
 		paceGC(running, nodeGrowth(func() float64 { return 0 }))

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/control/supplied"
 	"github.com/weirhq/weir/internal/control/supplied/postgres"
@@ -44,6 +45,16 @@ func (s *suppliedTokens) hasAdmin() bool {
 	return slices.ContainsFunc(sources, supplied.Source.IsAdmin)
 }
 
+// paths returns the file of each token, by its setting.
+func (s *suppliedTokens) paths() map[string]string {
+	sources, _ := supplied.Parse(s.entries) // validate has reported an error
+	paths := map[string]string{}
+	for _, source := range sources {
+		paths["--"+supplied.Flag+" "+source.Name] = source.File
+	}
+	return paths
+}
+
 // store reads the files, and stores each usable value. A token that is refused holds up no other.
 func (s *suppliedTokens) store(ctx context.Context, pool *pgxpool.Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, supplyTimeout)
@@ -63,7 +74,7 @@ func (s *suppliedTokens) follow(ctx context.Context, pool *pgxpool.Pool) {
 	background.NowAndEvery(ctx, supplyEvery, func() {
 		err := s.store(ctx, pool)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, quota.ErrUnavailable) { // the database's watch reports an outage
-			log.ErrorTo(ctx, nil, "cannot store a supplied token; the stored tokens stay as they are", err)
+			log.ErrorTo(ctx, nil, "cannot store a supplied token; the stored tokens stay as they are", files.Explain(err))
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/files"
 )
 
 // rereadEvery keeps a busy caller from reading a file for each use.
@@ -31,7 +33,7 @@ func Current(flag, file, first string, logger *slog.Logger) func() string {
 		if err == nil {
 			last = value
 		} else if !failing {
-			cmp.Or(logger, slog.Default()).Warn("cannot reread a secret; using the previous one", "error", err)
+			cmp.Or(logger, slog.Default()).Warn("cannot reread a secret; using the previous one", "error", files.Explain(err))
 		}
 		failing = err != nil
 		return last

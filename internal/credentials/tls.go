@@ -32,6 +32,11 @@ func (t *TLSFiles) Register(f *pflag.FlagSet) {
 	f.StringVar(&t.ServerName, "tls-server-name", "", "name to expect in the certificates of Weir servers (default: the host of each URL)")
 }
 
+// ByFlag returns the files by the names of their flags, which start with prefix.
+func (t *TLSFiles) ByFlag(prefix string) map[string]string {
+	return map[string]string{prefix + "cert": t.Cert, prefix + "key": t.Key, prefix + "ca": t.CA}
+}
+
 // TLS is a process's certificate and the authorities it trusts. All methods may run concurrently.
 type TLS struct {
 	files       TLSFiles

@@ -60,6 +60,12 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	sameServer := r.URL.Host == first.URL.Host && (r.URL.Scheme == first.URL.Scheme || r.URL.Scheme == "https")
 	if token := t.token(); token != "" && sameServer {
+		if err := Newline("the cluster secret", token); err != nil { // no header can carry it
+			if r.Body != nil {
+				_ = r.Body.Close()
+			}
+			return nil, err
+		}
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+token)
 	}

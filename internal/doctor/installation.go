@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
@@ -39,10 +40,10 @@ func Snapshot(problems func() (unwritten, damaged error)) Check {
 		var writing, reading Findings
 		unwritten, damaged := problems()
 		if unwritten != nil {
-			writing.warn("snapshot", "the snapshot cannot be written, so a restart without a coordinator would bring back an earlier state: "+unwritten.Error(), mendDisk)
+			writing.warn("snapshot", "the snapshot cannot be written, so a restart without a coordinator would bring back an earlier state: "+files.Explain(unwritten).Error(), mendDisk)
 		}
 		if damaged != nil {
-			reading.warn("snapshot", "a part of the snapshot is damaged, so the node may lack changes of overrides, customers, blocks and tokens: "+damaged.Error(),
+			reading.warn("snapshot", "a part of the snapshot is damaged, so the node may lack changes of overrides, customers, blocks and tokens: "+files.Explain(damaged).Error(),
 				"let the node reach a coordinator, which sends what is missing; if the machine did not crash, check its disk")
 		}
 		if all = append(writing.concerning("write"), reading.concerning("read")...); len(all) == 0 {
@@ -56,7 +57,7 @@ func Snapshot(problems func() (unwritten, damaged error)) Check {
 func SavedUsage(problem func() error) Check {
 	return func(context.Context) (f Findings) {
 		if err := problem(); err != nil {
-			f.warn("snapshot", "quota usage cannot be saved, so a crash may lose some, and open a usage gap: "+err.Error(), mendDisk)
+			f.warn("snapshot", "quota usage cannot be saved, so a crash may lose some, and open a usage gap: "+files.Explain(err).Error(), mendDisk)
 		}
 		return f.concerning("usage")
 	}
@@ -66,7 +67,7 @@ func SavedUsage(problem func() error) Check {
 func SavedSecret(problem error) Check {
 	return func(context.Context) (f Findings) {
 		if problem != nil {
-			f.warn("snapshot", "the cluster secret was not saved, so other machines cannot join: "+problem.Error(), mendDisk+"; then restart")
+			f.warn("snapshot", "the cluster secret was not saved, so other machines cannot join: "+files.Explain(problem).Error(), mendDisk+"; then restart")
 		}
 		return f.concerning("secret")
 	}

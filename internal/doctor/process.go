@@ -3,9 +3,11 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/model/reach"
 	"github.com/weirhq/weir/quota"
 )
@@ -34,6 +36,17 @@ func Certificates(prefix string, expiries func() map[string]time.Time) Check {
 			}
 		}
 		return f
+	}
+}
+
+// Newline reports a cluster secret that ends in a newline.
+func Newline(flag string, secrets ...string) Check {
+	return func(context.Context) (f Findings) {
+		if slices.ContainsFunc(secrets, credentials.EndsInNewline) {
+			f.warn("secret", flag+" ends in a newline, so only members with the same newline can join, and calls between members fail",
+				"remove the newline on all members, or give them --secret-file, which drops it")
+		}
+		return f.concerning(flag)
 	}
 }
 

@@ -94,12 +94,21 @@ var Watched = []Description{
 			"acknowledged. Revoked tokens work again.",
 	},
 	{
+		Name:    "secret",
+		Warning: "The cluster secret ends in a newline. Members without it cannot join, and calls between members fail.",
+	},
+	{
 		Name:   "shared-address",
 		Notice: "On a node, 90% of a limit's checks by `ip` come from up to 8 private addresses, and it has denied one for 2 minutes.",
 	},
 	{
 		Name:    "snapshot",
 		Warning: "One of the [snapshot's files](operations.md#snapshots) cannot be written, or the snapshot is damaged.",
+	},
+	{
+		Name: "stale-file",
+		Error: "A file of tokens, policies, keys or passwords is mounted alone, and was [replaced by a rename](security.md#rotation). " +
+			"The process keeps the old content, so a removed token still works.",
 	},
 	{
 		Name: "token-expiry",

@@ -20,8 +20,11 @@ import (
 
 // newWatch returns the checks that a node repeats in the background.
 func (c *Config) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower, client *http.Client, p member.Protection, reg prometheus.Registerer) *doctor.Watch {
-	w := doctor.NewWatch(c.Name, c.Grace(), reg)
-	w.Logger = c.Logger
+	w := c.NewWatch(reg, map[string]string{
+		"--policies": c.Policies, "--static-tokens": c.StaticTokens,
+		"--redis-password-file": c.RedisPasswordFile, "--redis-sentinel-password-file": c.SentinelPasswordFile,
+	})
+	w.AtOnce(doctor.StaleFiles(c.RedisTLSFiles.ByFlag("--redis-tls-")))
 	w.AtOnce(doctor.IgnoredFlags(c.ignoredFlags()), doctor.Scripts(store), doctor.Overdrafts(g.View, f.Limiter.Index))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
 	w.AfterGrace(doctor.GossipUDP(g), doctor.MissingKeys(f.Limiter))

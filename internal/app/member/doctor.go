@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/weirhq/weir/internal/base/version"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/doctor"
@@ -20,6 +22,15 @@ func (c *Settings) NewDoctor(p Protection, g *gossip.Gossip, own *credentials.Tr
 		Name: c.Name, Version: version.String(), View: g.View, Client: &http.Client{Transport: own},
 		Checks: []doctor.Check{doctor.Access(missing), doctor.Certificates("--tls-", p.TLS.Expiries)},
 	}
+}
+
+// NewWatch returns a watch with the checks that all servers share. reread has the caller's own files, by flag.
+func (c *Settings) NewWatch(reg prometheus.Registerer, reread map[string]string) *doctor.Watch {
+	w := doctor.NewWatch(c.Name, c.Grace(), reg)
+	w.Logger = c.Logger
+	w.AtOnce(doctor.StaleFiles(reread), doctor.StaleFiles(c.TLS.ByFlag("--tls-")), doctor.StaleFiles(map[string]string{"--secret-file": c.Secrets.File}))
+	w.AtOnce(doctor.Newline("--secret", c.Secrets.Secret), doctor.Newline("--accept-secret", c.Secrets.Accept...))
+	return w
 }
 
 // Grace is how long a problem lasts before it is reported.

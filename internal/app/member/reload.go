@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/gossip"
@@ -46,7 +47,7 @@ func (c *Settings) ReloadJob(ctx context.Context, p Protection, g *gossip.Gossip
 			return
 		}
 		ok.Set(0)
-		log.ErrorTo(ctx, c.Logger, "cannot reload credentials; the previous ones stay in use", err)
+		log.ErrorTo(ctx, c.Logger, "cannot reload credentials; the previous ones stay in use", files.Explain(err))
 	}
 	return func() error {
 		background.Every(ctx, time.Second, reloadAll)

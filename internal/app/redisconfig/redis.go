@@ -96,6 +96,8 @@ func (c *Flags) StoreOptions(logger *slog.Logger) (lua.Options, error) {
 		Addrs: addrs, DB: url.db, Sentinel: sentinel, Deadline: c.StoreDeadline, Logger: logger,
 		Username: cmp.Or(url.username, c.RedisUsername), Password: cmp.Or(url.password, password),
 	}
+	credentials.WarnOfNewline(logger, "--redis-password", c.RedisPassword)
+	credentials.WarnOfNewline(logger, "--redis-sentinel-password", c.Sentinel.Password)
 	options.Passwords = c.passwordFiles(password, sentinel, logger)
 	if url.tls || c.RedisTLS || c.RedisTLSFiles != (credentials.TLSFiles{}) {
 		files, err := credentials.LoadTLS(c.RedisTLSFiles)

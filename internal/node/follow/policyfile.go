@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/model/keying"
 	"github.com/weirhq/weir/internal/model/reach"
@@ -18,24 +19,24 @@ import (
 
 // readPolicies puts the file's policies into force.
 func (f *Follower) readPolicies() error {
-	files, err := quota.ReadFiles(f.Policies)
+	read, err := quota.ReadFiles(f.Policies)
 	if err != nil {
 		return fmt.Errorf("--policies: %w", err)
 	}
-	if slices.Equal(files, f.files) {
+	if slices.Equal(read, f.files) {
 		if set := f.Limiter.Index().Set(); set.Keying.Waiting() != f.besideOlderKeys() {
 			f.setFilePolicies(set)
 		}
 		return nil
 	}
-	policies, err := quota.ParseFiles(files)
+	policies, err := quota.ParseFiles(read)
 	if err != nil {
 		return err
 	}
 	if err := f.keepUnits(policies); err != nil {
 		return err
 	}
-	warnings := append(quota.LintFiles(files), reach.Lint(policies)...)
+	warnings := append(quota.LintFiles(read), reach.Lint(policies)...)
 	if before := f.Limiter.Index(); before != nil {
 		warnings = append(warnings, reach.Warnings(before.Set().Policies, policies)...)
 	}
@@ -43,7 +44,8 @@ func (f *Follower) readPolicies() error {
 	for _, warning := range slices.Compact(warnings) {
 		logs.To(f.Logger).Warn("a policy may not do what you expect", "warning", warning)
 	}
-	f.files, f.revision = files, f.revision+1
+	f.files = read
+	f.revision++
 	f.setFilePolicies(quota.Set{Revision: f.revision, Policies: policies})
 	return nil
 }
@@ -90,7 +92,7 @@ func (f *Follower) watchFile(ctx context.Context) error {
 	}
 	background.Every(ctx, time.Second, func() {
 		if err := f.readPolicies(); err != nil {
-			f.log.ErrorTo(ctx, f.Logger, "cannot reload the policy file; keeping the current policies", err)
+			f.log.ErrorTo(ctx, f.Logger, "cannot reload the policy file; keeping the current policies", files.Explain(err))
 		}
 	})
 	return nil

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package files
+
+func isUnlinked(string) bool { return false }
