@@ -43,7 +43,7 @@ type Config struct {
 	PolicyFile string
 	// ReportInterval must equal that of the coordinators (--report-interval). The default is 1 minute.
 	ReportInterval time.Duration
-	// Snapshot is a file of this node alone (--snapshot). With it, the node can start while no
+	// Snapshot is a file on a lasting disk (--snapshot). With it, the node can start while no
 	// coordinator answers, and keeps unreported usage through a restart.
 	Snapshot string
 	// SnapshotTemporary says that the file's volume is deleted with the service, so usage that is

@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/control/pgtx"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/slot"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/postgres"
@@ -90,10 +91,13 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 	coordinator.besideNode = true
 	node.BesideCoordinator = true
 	p, err := node.Protect()
+	if err != nil {
+		return "", err
+	}
 	coordinatorURL = p.Scheme() + OnThisHost(coordinator.Listen)
 	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
 	node.Join = append([]string{OnThisHost(coordinator.Gossip)}, node.Join...)
-	return coordinatorURL, errors.Join(err, c.makeSiblings(p, coordinatorURL), node.Validate(), node.validateServer(), coordinator.validate())
+	return coordinatorURL, errors.Join(c.makeSiblings(p, coordinatorURL), node.Validate(), node.validateServer(), coordinator.validate())
 }
 
 // makeSiblings lets the node and the coordinator call each other under any name.
@@ -148,13 +152,11 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	release, err := c.useDefaultSnapshot(ctx)
-	if err != nil {
+	if err := c.useDefaultSnapshot(ctx); err != nil {
 		return err
 	}
-	defer release()
 
-	before := follow.ReadSnapshot(c.node.Snapshot)
+	before := follow.ReadSnapshot(slot.Newest(c.node.Snapshot))
 	c.coordinator.nodeInstallation = before.Installation
 
 	// A node that has policies can enforce them, so it waits neither for the database nor for a migration.
@@ -226,7 +228,7 @@ func (c *SingleConfig) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
+	defer closePools(pool)
 	_, err = postgres.Probe(ctx, pool)       // unlike a migration, it has a timeout and names the remedy
 	if errors.Is(err, pgtx.ErrUnreachable) { // its remedy is for a coordinator's clients
 		return errors.New("--postgres: the database cannot be reached; the warning above has the cause")

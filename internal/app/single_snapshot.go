@@ -11,16 +11,17 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/app/assembly"
+	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/pgtx"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/slot"
 )
 
 // Without --snapshot, weir serve keeps one in a folder of its state folder. The folder is named after the
-// database's address, because the database may be down. Two processes with one snapshot would replace
-// each other's usage, so each locks a folder, and takes the next number if that is locked.
+// database's address, because the database may be down.
 
 const (
 	snapshotFile = "snapshot.json"
@@ -35,29 +36,29 @@ func stateFolder() (string, error) {
 }
 
 // useDefaultSnapshot gives the node a snapshot, unless --snapshot is set or the disk has no place for one.
-// No other process uses it until release is called.
-func (c *SingleConfig) useDefaultSnapshot(ctx context.Context) (release func(), err error) {
+func (c *SingleConfig) useDefaultSnapshot(ctx context.Context) error {
 	if c.snapshotFlag.Changed {
-		return func() {}, nil
+		return nil
 	}
 	name, err := c.snapshotName()
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	folder, lock, err := lockFolder(name)
+	state, err := writableStateFolder()
 	if err != nil {
 		slog.WarnContext(ctx, "cannot keep a snapshot, so a stop while Redis and PostgreSQL are down loses usage; "+
-			`set --snapshot to a file in a writable directory, or to "" for none`, "error", err)
-		return func() {}, nil
+			`set --snapshot to a file in a writable directory, or to "" for none`, "error", files.Explain(err))
+		return nil
 	}
+	folder := filepath.Join(state, name)
 	if err := c.retireIfForeign(ctx, folder); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return err
 	}
 
 	c.node.Snapshot = filepath.Join(folder, snapshotFile)
 	slog.InfoContext(ctx, "keeping a snapshot", "file", c.node.Snapshot)
-	return func() { _ = lock.Close() }, nil
+	return nil
 }
 
 // snapshotName depends on the region, and on all that selects the tables. The user can select a schema,
@@ -78,41 +79,32 @@ func (c *SingleConfig) snapshotName() (string, error) {
 	return "snapshot-" + keyhash.Of(identity).Hex(), nil
 }
 
-// lockFolder returns the first folder NAME-1, NAME-2 and so on that no process uses. It may not exist yet.
-func lockFolder(name string) (folder string, lock *os.File, err error) {
+// writableStateFolder creates the folder, and tries a write.
+func writableStateFolder() (string, error) {
 	state, err := stateFolder()
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
 	if err := os.MkdirAll(state, 0o700); err != nil {
-		return "", nil, err
+		return "", err
 	}
 
-	for number := 1; ; number++ {
-		folder = filepath.Join(state, fmt.Sprint(name, "-", number))
-		lock, err = os.OpenFile(folder+".lock", os.O_RDWR|os.O_CREATE, 0o600) //nolint:gosec // in the user's own folder
-		if err != nil {
-			return "", nil, err
-		}
-
-		locked, err := tryLock(lock)
-		if locked {
-			return folder, lock, nil
-		}
-		if err := errors.Join(err, lock.Close()); err != nil {
-			return "", nil, fmt.Errorf("lock %s: %w", lock.Name(), err)
-		}
+	trial, err := os.MkdirTemp(state, "trial")
+	if err != nil {
+		return "", err
 	}
+	return state, os.Remove(trial)
 }
 
 // retireIfForeign renames the folder if another database now has the address, whose policies the node
 // would refuse. The files stay, since they may hold usage for a backup of the earlier one.
 func (c *SingleConfig) retireIfForeign(ctx context.Context, folder string) error {
-	if _, err := os.Stat(folder); errors.Is(err, os.ErrNotExist) {
+	file := filepath.Join(folder, snapshotFile)
+	if _, err := os.Stat(folder); errors.Is(err, os.ErrNotExist) || slot.InUse(file) {
 		return nil
 	}
 
-	own := follow.ReadSnapshot(filepath.Join(folder, snapshotFile)).Installation
+	own := follow.ReadSnapshot(slot.Newest(file)).Installation
 	found, err := c.coordinator.Database.installation(ctx)
 	empty := errors.Is(err, pgtx.ErrIncomplete)
 	another := err == nil && own != "" && own != found
@@ -137,7 +129,7 @@ func (d *Database) installation(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer pool.Close()
+	defer closePools(pool)
 
 	return control.InPostgres(pool).Installation.ID(ctx)
 }

@@ -14,54 +14,38 @@ func TestTheSnapshotThatServeChooses(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", home)
-	choose := func(args ...string) (file string, release func()) {
+	choose := func(args ...string) string {
 		c := &SingleConfig{}
 		flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 		c.Register(flags)
 		require.NoError(t, flags.Parse(args))
-		release, err := c.useDefaultSnapshot(t.Context())
-		require.NoError(t, err)
-		return c.node.Snapshot, release
-	}
-	afterStop := func(args ...string) string {
-		file, release := choose(args...)
-		release()
-		return file
+		require.NoError(t, c.useDefaultSnapshot(t.Context()))
+		return c.node.Snapshot
 	}
 	const database = "--postgres=postgres://weir:a@db.invalid/weir"
-	first := afterStop(database)
+	first := choose(database)
 
 	t.Run("the same database", func(t *testing.T) {
-		assert.Equal(t, first, afterStop(database, "--listen=:1", "--name=other", "--region=local"))
-		assert.Equal(t, first, afterStop("--postgres=host=db.invalid port=5432 user=weir password=b dbname=weir sslmode=require"))
+		assert.Equal(t, first, choose(database, "--listen=:1", "--name=other", "--region=local"))
+		assert.Equal(t, first, choose("--postgres=host=db.invalid port=5432 user=weir password=b dbname=weir sslmode=require"))
 	})
 
 	t.Run("another database or region", func(t *testing.T) {
-		seen := []string{first, afterStop(database, "--region=eu")}
+		seen := []string{first, choose(database, "--region=eu")}
 		for _, url := range []string{
 			"weir@db2.invalid/weir", "weir@db.invalid:5433/weir", "weir@db.invalid/staging", "staging@db.invalid/weir",
 			"weir@db.invalid/weir?search_path=staging", "weir@db.invalid/weir?options=-csearch_path%3Dstaging",
 		} {
-			seen = append(seen, afterStop("--postgres=postgres://"+url))
+			seen = append(seen, choose("--postgres=postgres://"+url))
 		}
 		for i, file := range seen {
 			assert.NotContains(t, seen[:i], file)
 		}
 	})
 
-	t.Run("a second server at the same time", func(t *testing.T) {
-		_, release := choose(database)
-		defer release()
-
-		second := afterStop(database)
-
-		assert.NotContains(t, []string{"", first}, second)
-		assert.Equal(t, second, afterStop(database))
-	})
-
 	t.Run("the flag", func(t *testing.T) {
-		assert.Equal(t, "mine.json", afterStop(database, "--snapshot=mine.json"))
-		assert.Empty(t, afterStop(database, "--snapshot="))
+		assert.Equal(t, "mine.json", choose(database, "--snapshot=mine.json"))
+		assert.Empty(t, choose(database, "--snapshot="))
 	})
 
 	t.Run("a disk that cannot be written", func(t *testing.T) {
@@ -70,6 +54,6 @@ func TestTheSnapshotThatServeChooses(t *testing.T) {
 		t.Setenv("HOME", file)
 		t.Setenv("XDG_CONFIG_HOME", file)
 
-		assert.Empty(t, afterStop(database))
+		assert.Empty(t, choose(database))
 	})
 }

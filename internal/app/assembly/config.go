@@ -14,7 +14,9 @@ import (
 	"github.com/weirhq/weir/internal/app/redisconfig"
 	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/slot"
 	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 )
@@ -62,7 +64,19 @@ func (c *Config) Validate() error {
 	case c.TLS.Cert != "" && strings.HasPrefix(c.Advertise, "http://"):
 		return errors.New("--advertise must start with https:// when --tls-cert is set")
 	}
-	return nil
+	return c.validateURLs()
+}
+
+func (c *Config) validateURLs() error {
+	for _, url := range c.followed() {
+		if err := wire.CheckURL("--coordinator", url); err != nil {
+			return err
+		}
+	}
+	if c.Advertise == "" {
+		return nil
+	}
+	return wire.CheckURL("--advertise", withBrackets(c.Advertise))
 }
 
 // Loaded is a valid Config with the content of its files. It holds nothing that needs closing.
@@ -93,7 +107,7 @@ func Load(ctx context.Context, c Config, further ...member.Address) (*Loaded, er
 		}
 	}
 
-	l := &Loaded{config: c, protection: p, tokens: tokens, store: options, snapshot: follow.ReadSnapshot(c.Snapshot)}
+	l := &Loaded{config: c, protection: p, tokens: tokens, store: options, snapshot: follow.ReadSnapshot(slot.Newest(c.Snapshot))}
 	l.config.Advertise = withBrackets(c.Advertise)
 	if c.Region == "" {
 		l.config.Region, err = l.findRegion(ctx)

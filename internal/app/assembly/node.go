@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/app/member"
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/doctor"
@@ -63,6 +65,8 @@ type Node struct {
 	limiter  *regional.Limiter
 	follower *follow.Follower
 	watch    *doctor.Watch
+
+	releaseSnapshot func()
 }
 
 // Join connects to Redis and enters the cluster, where the node stays hidden until Start.
@@ -89,6 +93,7 @@ func (l *Loaded) Join(ctx context.Context, registry *prometheus.Registry, listen
 	listeners := append([]net.Addr{listener.Addr()}, further...)
 	c.WarnIfExposed(n.protection, n.gossip, listeners...)
 
+	n.releaseSnapshot = c.takeSnapshot()
 	n.buildLimiter(installation)
 	n.buildServices(listeners)
 	return n, nil
@@ -183,8 +188,11 @@ func (n *Node) TakeGraceFrom(requested time.Time) {
 // Call it when the jobs of Start and all checks have ended. ctx may have ended too.
 func (n *Node) Finish(ctx context.Context) error {
 	c := &n.config
+	var finishing sync.WaitGroup // both may wait for a coordinator
+	finishing.Go(func() { background.Run(func() { n.follower.Finish(ctx) }) })
 	n.limiter.Close()
-	n.follower.Finish(ctx)
+	finishing.Wait()
+	n.releaseSnapshot()
 	logs.To(c.Logger).Info("limiter node has stopped", "region", c.Region, "name", c.Name)
 
 	n.transport.Close()

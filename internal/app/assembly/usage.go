@@ -9,8 +9,18 @@ import (
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
+	"github.com/weirhq/weir/internal/node/slot"
 	"github.com/weirhq/weir/regional"
 )
+
+// takeSnapshot changes Snapshot to one that no other process writes until release is called.
+func (c *Config) takeSnapshot() (release func()) {
+	if c.Policies != "" || c.Snapshot == "" {
+		return func() {}
+	}
+	c.Snapshot, release = slot.Take(c.Snapshot, c.Logger)
+	return release
+}
 
 // ledger returns where a node reports usage. A node that runs from a file reports nowhere.
 func (c *Config) ledger(transport http.RoundTripper) regional.Ledger {

@@ -57,8 +57,8 @@ func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 		return
 	}
 	l := &c.left
-	l.file, l.temporary = snapshot+".usage", temporary
-	c.corrections.file = snapshot + ".corrections"
+	l.file, l.temporary = snapshot+usageSuffix, temporary
+	c.corrections.file = snapshot + correctionsSuffix
 	info, err := os.Stat(l.file)
 	if errors.Is(err, os.ErrNotExist) {
 		return

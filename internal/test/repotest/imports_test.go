@@ -24,7 +24,7 @@ var layers = [][]string{
 	{"internal/test/harness"}, // starts servers, and knows Weir only as a program
 
 	// Shared by nodes and coordinators.
-	{"internal/base/anniversary", "internal/base/keyhash", "internal/base/clientip", "internal/base/pgconfig", "internal/base/secrecy", "internal/model/keying", "internal/model/mark", "internal/model/stage"},
+	{"internal/base/anniversary", "internal/base/keyhash", "internal/base/clientip", "internal/base/files", "internal/base/pgconfig", "internal/base/secrecy", "internal/model/keying", "internal/model/mark", "internal/model/stage"},
 	{"quota", "gen", "migrations", "internal/credentials"},
 	{"internal/gen"}, // calls between Weir's own processes
 	{"internal/base", "internal/rpc/callinfo"},
@@ -54,7 +54,7 @@ var layers = [][]string{
 	// Services, and a node's link to its coordinators.
 	{"internal/rpc/auth", "internal/rpc/names"},
 	{"internal/rpc/node", "internal/rpc/control", "internal/node/follow", "internal/node/ledger"},
-	{"internal/console", "internal/doctor", "internal/proxy", "internal/tools", "chaos"},
+	{"internal/console", "internal/doctor", "internal/node/slot", "internal/proxy", "internal/tools", "chaos"},
 
 	// Programs.
 	{"internal/app"},
