@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/weirhq/weir/gateway"
@@ -150,6 +151,10 @@ func TestADeniedGRPCCallIsResourceExhausted(t *testing.T) {
 			_, err := grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
 			assert.Equal(t, want, status.Code(err), err)
 		}
+
+		tooManyKeys := metadata.AppendToOutgoingContext(t.Context(), "x-api-key", "a, b, c, d, e")
+		_, err = grpc_health_v1.NewHealthClient(conn).Check(tooManyKeys, &grpc_health_v1.HealthCheckRequest{})
+		assert.Equal(t, codes.Internal, status.Code(err), "an invalid call has used up no limit")
 	})
 }
 
