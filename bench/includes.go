@@ -17,7 +17,7 @@ const maxIncludeCPU = 1.15
 
 // includeRounds of each file take turns. A round is long enough for the 10 ms steps of a process's CPU time.
 const (
-	includeRounds    = 10
+	includeRounds    = 15
 	includeRoundTime = 400 * time.Millisecond
 )
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares the example sites for nginx, Caddy and HAProxy, which use the include files, with the whole files of 0.11.0.
-# Each calls two nodes with TLS and a token. Prints the tables of docs/benchmarks.md#gateway-includes in about 3 minutes.
+# Each calls two nodes with TLS and a token. Prints the tables of docs/benchmarks.md#gateway-includes in under 4 minutes.
 # Exits with 1 if a flood breaks a bound, or the includes for nginx or HAProxy take over 1.15 times the CPU.
 #
 #	-only REGEXP    selects gateways, for example 'nginx|HAProxy'
