@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ const (
 	importBytes    = 2 << 20
 	importElements = 100_000
 	progressEvery  = 2 * time.Second
+	// importGrowth is the garbage that the heap may hold, in percent. In a container, the command shares a server's memory.
+	importGrowth = 15
 )
 
 func (c *cli) importCustomers() *cobra.Command {
@@ -48,6 +51,7 @@ func (c *cli) importCustomers() *cobra.Command {
 		options.Directory = func(after string) (directory.Found, error) {
 			return c.customerPage(cmd.Context(), &weirv1.ListCustomersRequest{PageSize: paging.Max, PageToken: after})
 		}
+		defer debug.SetGCPercent(debug.SetGCPercent(importGrowth))
 		s, err := c.readSheet(args[0], options)
 		if err != nil {
 			return err
@@ -211,6 +215,8 @@ func (c *call) readSheet(file string, o sheet.Options) (*sheet.Sheet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
+
+	debug.FreeOSMemory() // a server in the same container needs the file's memory next
 	return s, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"time"
+	"unique"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/keyhash"
@@ -81,7 +82,7 @@ func (s *Store) mayStartAtOnce(ctx context.Context, rules *rules, r directory.Re
 		return atOnce{}, nil
 	}
 
-	protected, err := s.protectedMeters(ctx, rules, map[string]quota.Calendar{r.ID: to})
+	protected, err := s.protectedMeters(ctx, rules, wantedCalendars{r.ID: unique.Make(to)})
 	return s.startBeside(rules, protected[r.ID]), err
 }
 
@@ -103,8 +104,11 @@ func (s *Store) startBeside(rules *rules, protected []string) atOnce {
 	return start
 }
 
+// wantedCalendars are by customer. An import can have millions, of which few differ.
+type wantedCalendars map[string]unique.Handle[quota.Calendar]
+
 // protectedMeters returns the meters on which a new calendar must wait, for the customers who have any.
-func (s *Store) protectedMeters(ctx context.Context, rules *rules, wanted map[string]quota.Calendar) (map[string][]string, error) {
+func (s *Store) protectedMeters(ctx context.Context, rules *rules, wanted wantedCalendars) (map[string][]string, error) {
 	protected, err := s.mayHaveUsage(ctx, rules, slices.Collect(maps.Keys(wanted)))
 	if err != nil || len(protected) == 0 {
 		return nil, err
@@ -112,7 +116,7 @@ func (s *Store) protectedMeters(ctx context.Context, rules *rules, wanted map[st
 
 	ofUsers := make(map[string]quota.Calendar, len(protected))
 	for id := range protected {
-		ofUsers[id] = wanted[id]
+		ofUsers[id] = wanted[id].Value()
 	}
 	resumes, err := s.resuming(ctx, rules, ofUsers)
 
@@ -252,11 +256,11 @@ func (s *Store) calendarWarnings(ctx context.Context, rules *rules, c *directory
 // delayCalendars makes the new calendars of customers with usage wait for the end of their periods.
 // It runs last, so that it also sees the usage that began during the import.
 func (m *importer) delayCalendars(ctx context.Context, tx Tx) error {
-	if len(m.formerSchedules) == 0 {
+	if len(m.calendars) == 0 {
 		return nil
 	}
 	if len(m.rules.customerMeters()) == 0 {
-		m.warned[noCalendarQuota] = len(m.formerSchedules)
+		m.warned[noCalendarQuota] = len(m.calendars)
 	}
 	used, err := m.store.protectedMeters(ctx, m.rules, m.calendars)
 	if err != nil || len(used) == 0 {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"time"
+	"unique"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/calendar"
@@ -92,7 +93,7 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 	run := &importer{
 		Import: in, store: s, rules: rules, findings: newFindings(rules.coverage()), calendarsAt: now().Add(ImportTime + directory.Notice),
 		ids: map[keyhash.Hash]bool{}, keys: map[keyhash.Hash]bool{}, warned: map[string]int{}, formerSchedules: map[string]*quota.Schedule{},
-		calendars: map[string]quota.Calendar{},
+		calendars: wantedCalendars{},
 	}
 	writer, err := s.gate.ForAll(ctx)
 	if err != nil {
@@ -144,9 +145,9 @@ type importer struct {
 	received int64
 	// ids has hashes, which take less memory.
 	ids, keys map[keyhash.Hash]bool
-	// formerSchedules has the customers whose calendar changes, and calendars their new ones.
+	// calendars has the customers whose calendar changes, and formerSchedules those of them who had a schedule.
 	formerSchedules map[string]*quota.Schedule
-	calendars       map[string]quota.Calendar
+	calendars       wantedCalendars
 	// warned counts the customers of each warning, and unlisted those of the warnings that did not fit.
 	warned    map[string]int
 	unlisted  int
@@ -232,7 +233,10 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 			m.result.Unchanged++
 		default:
 			if calendar.Last(old.Schedule) != c.Calendar() {
-				m.formerSchedules[e.ID], m.calendars[e.ID] = old.Schedule, c.Calendar()
+				m.calendars[e.ID] = unique.Make(c.Calendar())
+				if old.Schedule != nil {
+					m.formerSchedules[e.ID] = old.Schedule
+				}
 				m.warn(m.rules.yearWarning(c))
 			}
 			if len(m.moved) < mostMoved {

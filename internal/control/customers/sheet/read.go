@@ -30,8 +30,9 @@ type Sheet struct {
 	// credentials are the columns that may only remove an attribute.
 	credentials []*Column
 	customers   []entry
-	byID        map[string]int
-	keyRows     map[keyhash.Hash]keyRow
+	// byID has hashes, which take less memory. Two ids with one hash are refused, as rows that differ.
+	byID    map[keyhash.Hash]int
+	keyRows map[keyhash.Hash]keyRow
 	// ended counts the keys whose end has passed.
 	ended int
 }
@@ -39,7 +40,7 @@ type Sheet struct {
 // entry is one customer's rows, merged. It has no cells of keys.
 type entry struct {
 	row   int
-	cells []cell
+	cells packedCells
 	keys  []directory.Key
 }
 
@@ -49,8 +50,9 @@ type cell struct {
 	text   string
 }
 
+// keyRow is where a key first appears. A file of MaxBytes fits its numbers.
 type keyRow struct {
-	row, customer int
+	row, customer int32
 	column        *Column
 }
 
@@ -73,7 +75,7 @@ func Read(data []byte, o Options) (*Sheet, error) {
 }
 
 func read(h *header, o Options) (*Sheet, error) {
-	s := &Sheet{options: o, headerRow: h.row, census: newKeyCensus(), byID: map[string]int{}, keyRows: map[keyhash.Hash]keyRow{}}
+	s := &Sheet{options: o, headerRow: h.row, census: newKeyCensus(), byID: map[keyhash.Hash]int{}, keyRows: map[keyhash.Hash]keyRow{}}
 	s.isExport = len(h.cells) >= len(exportColumns) && slices.Equal(h.cells[:len(exportColumns)], exportColumns)
 	if err := s.nameColumns(h); err != nil {
 		return nil, err
@@ -124,7 +126,7 @@ const maxEmptyColumns = 256
 
 // dropEmptyColumns forgets the columns of a table that was stretched across a worksheet, as each would be sent for each customer.
 func (s *Sheet) dropEmptyColumns() {
-	kept := slices.DeleteFunc(slices.Clone(s.Columns), func(c Column) bool { // cells point into the original
+	kept := slices.DeleteFunc(slices.Clone(s.Columns), func(c Column) bool { // keys point into the original
 		return !c.hasValues && !c.chosen && c.isAttribute() && !s.options.uses(c.Name)
 	})
 	if empty := len(s.Columns) - len(kept); empty > maxEmptyColumns {
@@ -255,8 +257,9 @@ func (s *Sheet) Len() int { return len(s.customers) }
 
 // Edit returns the edit for a customer's position. It sets each field that has a column, so an empty cell clears one.
 func (s *Sheet) Edit(i int) directory.Edit {
-	c, _ := s.parse(s.customers[i].cells)
-	e, _ := s.parseTerms(s.customers[i].cells)
+	cells := s.customers[i].cells.unpack(s.Columns)
+	c, _ := s.parse(cells)
+	e, _ := s.parseTerms(cells)
 	e.ID, e.Details, e.Attributes, e.Keys = c.ID, c.Details, map[string]string{}, s.customers[i].keys
 	for _, column := range s.Columns {
 		if column.field != nil {
@@ -273,8 +276,9 @@ func (s *Sheet) Locate(id, field, digest, problem string) Problem {
 	c := s.column(field)
 	p := Problem{Column: c.Number, Name: c.Name, Problem: problem}
 	if h, isKey := keyhash.ParseDigest(digest); isKey && s.keyRows[h].column != nil {
-		p.Row, p.Column = s.keyRows[h].row, s.keyRows[h].column.Number
-	} else if i, ok := s.byID[id]; ok {
+		p.Row = int(s.keyRows[h].row)
+		p.Column = s.keyRows[h].column.Number
+	} else if i, ok := s.byID[keyhash.Of(id)]; ok {
 		p.Row = s.customers[i].row
 	}
 	return p

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
@@ -74,12 +75,14 @@ func (s *Sheet) readRow(t table, texts []string) {
 	cells = slices.DeleteFunc(cells, func(c cell) bool {
 		return c.column.Name == directory.FieldKey || c.column.Name == directory.FieldKeyEnds
 	})
-	at, seen := s.byID[c.ID]
+	id := keyhash.Of(c.ID)
+	at, seen := s.byID[id]
 	if seen {
 		s.merge(row, &s.customers[at], cells)
 	} else {
 		at = len(s.customers)
-		s.byID[c.ID], s.customers = at, append(s.customers, entry{row: row, cells: slices.Clone(cells)}) // without spare capacity
+		s.byID[id] = at
+		s.customers = append(s.customers, entry{row: row, cells: pack(cells)})
 	}
 	for _, k := range keys {
 		s.addKey(row, at, k)
@@ -88,13 +91,15 @@ func (s *Sheet) readRow(t table, texts []string) {
 
 // merge adds a further row of a customer, which may repeat a value or leave it out.
 func (s *Sheet) merge(row int, e *entry, cells []cell) {
+	merged := e.cells.unpack(s.Columns)
 	for _, c := range cells {
-		if i := slices.IndexFunc(e.cells, func(has cell) bool { return has.column == c.column }); i < 0 {
-			e.cells = append(e.cells, c)
-		} else if e.cells[i].text != c.text {
+		if i := slices.IndexFunc(merged, func(has cell) bool { return has.column == c.column }); i < 0 {
+			merged = append(merged, c)
+		} else if merged[i].text != c.text {
 			s.refuse(row, c.column, fmt.Sprintf("differs from an earlier row of this customer, who starts in row %d; make them equal, or leave this cell empty", e.row))
 		}
 	}
+	e.cells = pack(merged)
 }
 
 func (s *Sheet) addKey(row, customer int, k rowKey) {
@@ -103,11 +108,12 @@ func (s *Sheet) addKey(row, customer int, k rowKey) {
 	case !seen && len(e.keys) == directory.MaxKeys:
 		s.refuse(row, k.column, fmt.Sprintf("a customer can have at most %d keys; remove some", directory.MaxKeys))
 	case !seen:
-		s.keyRows[k.Hash], e.keys = keyRow{row, customer, k.column}, append(e.keys, k.Key)
+		s.keyRows[k.Hash] = keyRow{int32(row), int32(customer), k.column} //nolint:gosec // see keyRow
+		e.keys = append(e.keys, k.Key)
 		if !k.InForce(time.Now()) {
 			s.ended++
 		}
-	case first.customer != customer:
+	case int(first.customer) != customer:
 		s.refuse(row, k.column, fmt.Sprintf("row %d gives this key to another customer; keep one", first.row))
 	case !slices.Contains(e.keys, k.Key):
 		s.refuse(row, s.column(directory.FieldKeyEnds), fmt.Sprintf("row %d gives this key another end; keep one", first.row))
