@@ -47,5 +47,5 @@ end
 # The rotation took effect: all nodes are in one cluster, and the old secret is refused.
 [ "$(bin/weir status | grep -c ' alive ')" = 7 ] || broke "the nodes are not in one cluster"
 [ "$(curl -s -o /dev/null -w '%{http_code}' --cacert "$private/second.pem" -H "Authorization: Bearer $before" \
-	--json '{}' "https://$(published us-east-a)/weir.v1.PeerService/Give")" = 401 ] || broke "the old secret is not refused"
+	--json '{}' "https://$(published us-east-a)/weir.v1.PeerService/Borrow")" = 401 ] || broke "the old secret is not refused"
 exit $broken

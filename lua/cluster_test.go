@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -99,7 +98,7 @@ func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
 	for i := range accounts {
 		accounts[i].Key = fmt.Sprint(tags[i%2], "record", i)
 	}
-	reports := extra.Of(s).Reports
+	reports := s.Extras().Reports
 	require.NoError(t, reports.Read(t.Context(), accounts)[0].Err)
 	c.Pause(t, 1)
 	results := reports.Read(t.Context(), accounts)

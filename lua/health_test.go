@@ -32,7 +32,7 @@ func watch(t *testing.T, o lua.Options) watched {
 	t.Helper()
 	w := watched{reg: prometheus.NewRegistry()}
 	w.Store = lua.New(o, w.reg)
-	w.Health = extra.Of(w.Store).Health
+	w.Health = w.Store.Extras().Health
 	var watching sync.WaitGroup
 	watching.Go(func() { w.Watch(t.Context()) })
 	t.Cleanup(func() {

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/lua"
@@ -24,7 +23,7 @@ import (
 func BenchmarkHomeMemory(b *testing.B) {
 	const keys = 20_000
 	store, client := standalone(b)
-	homes := extra.Of(store).Homes
+	homes := store.Extras().Homes
 	used := func() float64 {
 		_, rest, _ := strings.Cut(client.Info(b.Context(), "memory").Val(), "used_memory:")
 		bytes, err := strconv.ParseFloat(strings.Fields(rest)[0], 64)
@@ -67,7 +66,7 @@ func redisCPU(b *testing.B, client *redis.Client, commands int, call func() erro
 func BenchmarkCheckScripts(b *testing.B) {
 	const keys = 200
 	store, client := standalone(b)
-	homes := extra.Of(store).Homes
+	homes := store.Extras().Homes
 	terms := home.Terms{Capacity: 600_000, Refill: 10_000, Claims: home.AnyClaims}
 	bucket := func(kind string, i int) quota.Entry {
 		return quota.Entry{
@@ -108,7 +107,7 @@ func BenchmarkCheckScripts(b *testing.B) {
 		_, err := store.UpdateRecord(b.Context(), quota.Update{Account: record(i).Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
 		require.NoError(b, err)
 	}
-	reports, accounts := extra.Of(store).Reports, make([]quota.Account, keys)
+	reports, accounts := store.Extras().Reports, make([]quota.Account, keys)
 	for i := range accounts {
 		accounts[i] = record(i).Quota.Account
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -41,7 +40,7 @@ func threeCopies(t *testing.T) (a, b, c *regionCopy) {
 }
 
 func (r *regionCopy) homes() home.Store {
-	store := extra.Of(r.store).Homes
+	store := r.store.Extras().Homes
 	require.NotNil(r.t, store)
 	return store
 }

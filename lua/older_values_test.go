@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/test/testenv/simredis"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -106,7 +105,7 @@ func (p olderPart) leftInMemory(t *testing.T) float64 {
 }
 
 func takeAsNode(s *lua.Store, ctx context.Context, group []quota.Entry, checks []*home.Check) ([]quota.Result, error) { //nolint:revive // a referenceTake
-	results, err := extra.Of(s).Homes.Take(ctx, [][]quota.Entry{group}, checks)
+	results, err := s.Extras().Homes.Take(ctx, [][]quota.Entry{group}, checks)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/test/harness/redisproxy"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
@@ -122,7 +121,7 @@ func TestTheMarkedRegionIsAwaitedForTheWholeDeadline(t *testing.T) {
 	defer func() { assert.NoError(t, store.Close()) }()
 
 	server.Do(t, "CLIENT", "PAUSE", "1500")
-	region, err := extra.Of(store).MarkedRegion(t.Context())
+	region, err := store.Extras().MarkedRegion(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, "us", region)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -24,7 +23,7 @@ func quotaEntry(key string, limit, cost int64) quota.Entry {
 
 func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 	store, _ := standalone(t)
-	reports, account := extra.Of(store).Reports, quotaEntry("rl:{k}:m", 1000, 1).Quota.Account
+	reports, account := store.Extras().Reports, quotaEntry("rl:{k}:m", 1000, 1).Quota.Account
 	check := func() mark.Charge {
 		marks := take(t, store, quotaEntry("rl:{k}:m", 1000, 1)).Receipt.Marks
 		require.Regexp(t, `^a@\d+$`, marks.Writer)

@@ -18,7 +18,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/model/extra"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/redisclient"
 )
 
@@ -59,15 +58,7 @@ type Store struct {
 	client *redisclient.Client
 }
 
-var (
-	_ optional.TrackingStore   = (*Store)(nil)
-	_ optional.LogStore        = (*Store)(nil)
-	_ optional.RecordStore     = (*Store)(nil)
-	_ optional.CorrectionStore = (*Store)(nil)
-	_ extra.Provider           = (*Store)(nil)
-)
-
-// Extras returns the further interfaces of the store. It is for Weir's own use.
+// Extras returns what Redis offers beyond a store in memory.
 func (s *Store) Extras() extra.Store { return s.extras }
 
 // New returns a store that connects when it is first called.

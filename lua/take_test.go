@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/test/testenv/simredis"
@@ -86,7 +85,7 @@ func TestTheStepsCombine(t *testing.T) {
 		} {
 			checks := make([]*home.Check, len(c.group))
 			checks[0] = c.first
-			_, err := extra.Of(store).Homes.Take(t.Context(), [][]quota.Entry{c.group}, checks)
+			_, err := store.Extras().Homes.Take(t.Context(), [][]quota.Entry{c.group}, checks)
 			require.NoError(t, err)
 			assert.Equal(t, c.want, strings.Join(commands(), " "), name)
 		}
@@ -210,7 +209,7 @@ func (g *game) check() {
 	}
 
 	g.commands()
-	got, err := extra.Of(g.stores[0]).Homes.Take(g.t.Context(), [][]quota.Entry{group}, checks[0])
+	got, err := g.stores[0].Extras().Homes.Take(g.t.Context(), [][]quota.Entry{group}, checks[0])
 	require.NoError(g.t, err)
 	want, err := g.reference(g.stores[1], g.t.Context(), group, checks[1])
 	require.NoError(g.t, err)
@@ -406,7 +405,7 @@ func (g *game) visit(l *limit, v home.Visit) (last home.Outcome) {
 	v.Loan.Refill = l.Refill
 
 	for _, store := range g.stores {
-		outcome, err := extra.Of(store).Homes.Visit(g.t.Context(), &v)
+		outcome, err := store.Extras().Homes.Visit(g.t.Context(), &v)
 		require.NoError(g.t, err)
 		last = outcome
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -108,8 +107,6 @@ type shutdownLedger struct {
 	*ledger
 	customers map[string]bool
 }
-
-func (shutdownLedger) TellBacklog(func() report.Backlog) {}
 
 func (h shutdownLedger) Leave(_ context.Context, usage []quota.Usage) bool {
 	for _, u := range usage {

@@ -106,7 +106,7 @@ func (k *check) addOtherCustomer(m lookup.Match) {
 // planMatched plans the charges of the limits that an identified request meets.
 func (pl *planner) planMatched(k *check, index *quota.Index) {
 	limits := k.withLimitsOfOtherKeys(index.Resolve(k.Attributes), index)
-	pl.planCheck(k, pl.withoutUnreleasable(k, limits))
+	pl.planCheck(k, withoutUnreleasable(k, limits))
 }
 
 // withLimitsOfOtherKeys adds the limits that the request's further or ended API keys bring.

@@ -26,3 +26,12 @@ var Pick = cluster.Pick
 
 // LetWait gives the node the memory for so many single checks to wait for the store.
 func (l *Limiter) LetWait(checks int64) { l.roomToWait.Store(checks * (callBytes + checkBytes)) }
+
+// KeepDivided keeps every bucket divided among the regions, or lets those that can follow their customers.
+func (l *Limiter) KeepDivided(divided bool) {
+	if divided || l.tokens.LearnedHomes == nil {
+		l.tokens.UseLearnedHomes(nil)
+	} else {
+		l.tokens.UseLearnedHomes(l.tokens.LearnedHomes)
+	}
+}

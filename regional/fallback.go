@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -26,7 +27,7 @@ func (ch *charger) fallBack(ctx context.Context, group []*charge, failure error)
 		case c.onFailure == quota.Closed:
 			results[i], closed = quota.Result{Wait: cluster.FailureWait}, true
 		case c.onFailure == quota.Local && c.entry.Quota == nil: // a quota is decided last, by decideHeld
-			c.whole = ch.whole.Keeps(c.Policy) && ch.storeIsDown(c, failure)
+			c.whole = outage.KeptWhole(c.Policy) && ch.storeIsDown(c, failure)
 			ch.continueLine(ctx, c)
 			ch.withholdBurst(ctx, c)
 			entries, local = append(entries, ch.localEntry(c)), append(local, i)

@@ -214,13 +214,7 @@ func (l *life) disturb() {
 			l.promise.limit, l.promise.spare, l.promise.maxDebt = l.limit, max(l.promise.spare, l.spare()), max(l.promise.maxDebt, l.maxDebt())
 		})
 		l.setPolicy(quota.Policy{OnStoreFailure: quota.Local, Numbers: numbersOf(l.limit)})
-	case 5:
-		l.note("an older node runs")
-		l.olderNode.Store(true)
-		l.spend()
-		l.olderNode.Store(false)
-		l.promise.allow(c.Capacity + budget) // for copies that it has made parts, and the others that stayed as they were
-	case 6:
+	case 5, 6:
 		l.note("Reset in %s", region)
 		l.promise.allow(2 * c.Capacity) // checks in flight can empty one region before another is filled
 		l.promise.do(func() { l.promise.left = max(0, l.promise.left) })
@@ -312,8 +306,8 @@ func TestNoScheduleOfClaimsAdmitsMoreThanTheBounds(t *testing.T) {
 		live(t, seed, func(l *life) {
 			// Half of the lives have no event with an allowance, which could hide a fault.
 			events := seed%2 == 1
-			l.noOverdrafts.Store(seed%6 >= 4)
-			l.noStoredShares.Store(seed%5 == 4)
+			l.noOverdrafts = seed%6 >= 4
+			l.setPolicy(l.policy)
 			l.change(func() { l.lose, l.repeat = pick(l.r, 0, 0.05, 0.15), pick(l.r, 0, 0.3) })
 			for range 8 {
 				if seed%4 == 3 {

@@ -150,9 +150,9 @@ func TestACustomerInSeveralRegionsWaitsNoMoreThanWithDividedBuckets(t *testing.T
 		t.Run(name, func(t *testing.T) {
 			var waited [2]int
 			var checks int
-			for older := range waited {
+			for divided := range waited {
 				follow(t, 3, c.limit, func(w *following) {
-					w.olderNode.Store(older == 1)
+					w.keepDivided(divided == 1)
 					var answers []chaos.Answer
 					for i := range 36 {
 						answers = append(answers, w.burst(w.names[i%3], c.burst, 0)...)
@@ -160,7 +160,7 @@ func TestACustomerInSeveralRegionsWaitsNoMoreThanWithDividedBuckets(t *testing.T
 					}
 					assert.Zero(t, chaos.Judge(c.limit, answers).Wrong)
 					later := chaos.Count(answers[6*c.burst:])
-					waited[older], checks = later.Waited, later.Checks
+					waited[divided], checks = later.Waited, later.Checks
 				})
 			}
 			assert.LessOrEqual(t, waited[0], waited[1]+checks/100)
@@ -322,7 +322,8 @@ func TestAnEmptiedHomeGivesTheCapacityOnce(t *testing.T) {
 func TestWithoutOverdraftsASideWithoutTheHomeHasNoBurstForAMinute(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perDay, func(w *following) {
-		w.noOverdrafts.Store(true)
+		w.noOverdrafts = true
+		w.setPolicy(w.policy)
 		w.admits("a", 20)
 		time.Sleep(time.Second)
 		for range 5 {
@@ -491,21 +492,6 @@ func TestResetLeavesFullPartsThatPause(t *testing.T) {
 	})
 }
 
-func TestWithAnOlderNodeAHomeIsAPartAndAwayIsEmpty(t *testing.T) {
-	t.Parallel()
-	follow(t, 3, perDay, func(w *following) {
-		w.admits("a", 20)
-		time.Sleep(time.Second)
-		w.olderNode.Store(true)
-		assert.Equal(t, 30, w.admits("b", 100))
-		time.Sleep(time.Second)
-		assert.Equal(t, "ppp", w.roles())
-		time.Sleep(2 * time.Minute)
-		w.series("a", 5, time.Second, 0)
-		assert.NotContains(t, w.roles(), "h")
-	})
-}
-
 func TestAHomeIsChargedWithTheOtherLimitsOfACheck(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perDay, func(w *following) {
@@ -525,12 +511,12 @@ func TestAHomeIsChargedWithTheOtherLimitsOfACheck(t *testing.T) {
 	})
 }
 
-// The same customers live with homes, and with an older node, which keeps every bucket divided.
+// The same customers live with homes, and with divided buckets.
 func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 	t.Parallel()
 	kinds := map[string]*[2][]chaos.Answer{"callers wait": {}, "callers cannot wait": {}}
 	for seed := range uint64(max(90, schedules(90))) { // with fewer, the order of simultaneous checks decides the comparison
-		for older := range 2 {
+		for divided := range 2 {
 			live(t, seed, func(l *life) {
 				all := kinds["callers wait"]
 				if l.deadline > 0 {
@@ -538,7 +524,7 @@ func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 				} else if seed%3 == 0 {
 					l.change(func() { l.lose, l.repeat = 0.05, 0.3 })
 				}
-				l.olderNode.Store(older == 1)
+				l.keepDivided(divided == 1)
 				for range 6 {
 					l.spend()
 					l.rest()
@@ -546,7 +532,7 @@ func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 				l.checks.Wait()
 				slices.SortStableFunc(l.answers, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) })
 				chaos.Judge(l.limit, l.answers)
-				all[older] = append(all[older], l.answers...)
+				all[divided] = append(all[divided], l.answers...)
 			})
 		}
 	}

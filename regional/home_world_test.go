@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // following is a watched world whose buckets follow their customers. Its stores run the shipped scripts.
@@ -29,10 +30,10 @@ type following struct {
 	*watched
 	t     *testing.T
 	redis map[string]*simredis.Server
-	// olderNode says that a node of release 0.3.0 is in the cluster.
-	olderNode atomic.Bool
-	// noOverdrafts says that a node of release 0.4.0 is in the cluster.
-	noOverdrafts atomic.Bool
+	// noOverdrafts turns them off in each policy that is set.
+	noOverdrafts bool
+	// noStoredShares has the stores write values as 0.9.0 did.
+	noStoredShares atomic.Bool
 	// calls counts the transfers between regions.
 	calls atomic.Int64
 	// These are guarded by world.mu.
@@ -89,11 +90,11 @@ func followOn(t *testing.T, regions int, seed uint64, store func(testing.TB) reg
 		w.watched = &watched{world: newWorld(t, regions, seed, func(tb testing.TB) regional.Store {
 			tb.Helper()
 			if store != nil {
-				return store(tb)
+				return withoutShares(store(tb), &w.noStoredShares)
 			}
 			redis := simredis.New(tb)
 			w.redis[string(rune('a'+len(w.redis)))] = redis
-			return w.busy(redis.Store)
+			return withoutShares(w.busy(redis.Store), &w.noStoredShares)
 		})}
 		defer w.close()
 		if store != nil {
@@ -107,8 +108,9 @@ func followOn(t *testing.T, regions int, seed uint64, store func(testing.TB) reg
 // withHomes runs a test while the regions send heartbeats, and buckets follow their customers.
 func (w *following) withHomes(test func()) {
 	w.each(func(l *regional.Limiter) {
-		l.Peers = followingPeers{watchedPeers{peers{w.world, l.Region}, w.watched}, w}
+		setPeers(l, followingPeers{watchedPeers{peers{w.world, l.Region}, w.watched}, w})
 	})
+	w.keepDivided(false)
 	ctx, stop := context.WithCancel(w.t.Context())
 	var watching sync.WaitGroup
 	w.stops = map[*regional.Limiter]func(){}
@@ -141,7 +143,7 @@ func (w *following) replaceNode(region string, i int) {
 
 // noteFailed counts the tokens of a transfer that has failed. moved is what the region had handed out.
 func (w *following) noteFailed(t regional.Transfer, moved float64) {
-	if t.Op == regional.Deposit || t.Op == regional.Credit {
+	if t.Op == parts.Deposit || t.Op == parts.Credit {
 		moved = t.Amount - moved
 	}
 	w.change(func() { w.inTransit += moved })
@@ -154,12 +156,15 @@ func (w *following) lostInTransit() (tokens float64) {
 
 // dropsReport reports whether a transfer is a report that gets lost.
 func (w *following) dropsReport(t regional.Transfer) (lost bool) {
-	w.change(func() { lost = w.losesReports && t.Op == regional.Report })
+	w.change(func() { lost = w.losesReports && t.Op == parts.Report })
 	return lost
 }
 
 func (w *following) setPolicy(p quota.Policy) {
 	p.ID, p.Key = "p", []string{"k"}
+	if w.noOverdrafts {
+		p.Overdraft = new(false)
+	}
 	w.policy = p
 	w.apply(p)
 }
@@ -236,7 +241,7 @@ type busyHomes struct {
 }
 
 func (w *following) busy(s *lua.Store) *busyStore {
-	extras := extra.Of(s)
+	extras := s.Extras()
 	extras.Homes = busyHomes{extras.Homes, w}
 	return &busyStore{s, extras}
 }
@@ -279,7 +284,7 @@ func (w *following) copiesOf(subject map[string]string) (left []float64) {
 		if l.Capacity < float64(len(w.names)) && region != regional.Pick(w.names, quota.Slot(l.Key)) {
 			continue // too small to be divided
 		}
-		level, err := node.Transfer(context.Background(), regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: l.Key, Capacity: l.Capacity, Refill: l.Refill}, Op: regional.Read})
+		level, err := node.Transfer(context.Background(), regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: l.Key, Capacity: l.Capacity, Refill: l.Refill}, Op: parts.Read})
 		require.NoError(w.t, err)
 		left = append(left, level.Left)
 	}
@@ -359,10 +364,6 @@ type followingPeers struct {
 	world *following
 }
 
-func (p followingPeers) KeepHomes() bool { return !p.world.olderNode.Load() }
-
-func (p followingPeers) AllowOverdrafts() bool { return !p.world.noOverdrafts.Load() }
-
 // Borrow tells the neighbour how much time is left, as an RPC does, so a slow request moves its deadline.
 func (p followingPeers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
 	there, back := p.world.drawLag(), p.world.drawLag()
@@ -406,6 +407,10 @@ func (p followingPeers) Heartbeat(ctx context.Context, region string, withShares
 }
 
 func (p followingPeers) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	if t.From != "" {
+		return p.visit(ctx, region, t)
+	}
+
 	p.world.calls.Add(1)
 	if p.world.dropsReport(t) {
 		<-ctx.Done()
@@ -430,32 +435,25 @@ func (p followingPeers) Transfer(ctx context.Context, region string, t regional.
 	return regional.Level{}, err
 }
 
-func (p followingPeers) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (regional.Level, home.Reply, error) {
+func (p followingPeers) visit(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
 	w := p.world
 	w.calls.Add(1)
 	if err := p.reach(ctx, region); err != nil {
 		w.noteFailed(t, 0)
-		return regional.Level{}, home.Reply{}, err
+		return regional.Level{}, err
 	}
-	type result struct {
-		level regional.Level
-		reply home.Reply
-	}
-	visit := func(l *regional.Limiter) (r result, err error) {
-		r.level, r.reply, err = l.Calls.Visit(context.WithoutCancel(ctx), t, m)
-		return r, err
-	}
+	visit := func(l *regional.Limiter) (regional.Level, error) { return l.Transfer(context.WithoutCancel(ctx), t) }
 	var lost, repeated bool
 	var late time.Duration
 	w.change(func() {
-		lost = w.drops != nil && w.drops(region, m)
+		lost = w.drops != nil && w.drops(region, t.Message)
 		// The transport never repeats a message. Those that add tokens rely on this, and the rules of homes must not.
-		repeated = w.random.Float64() < w.repeat && t.Op != regional.Deposit && t.Op != regional.Credit && m.Step != home.Reset
+		repeated = w.random.Float64() < w.repeat && t.Op != parts.Deposit && t.Op != parts.Credit && t.Step != home.Reset
 		late = time.Duration(w.random.Int64N(int64(5 * time.Second)))
 	})
 	if lost || w.dropsReport(t) {
 		<-ctx.Done()
-		return regional.Level{}, home.Reply{}, errLost
+		return regional.Level{}, errLost
 	}
 	if repeated {
 		w.copies.Go(func() {
@@ -465,15 +463,15 @@ func (p followingPeers) Visit(ctx context.Context, region string, t regional.Tra
 	}
 
 	var moved float64
-	r, err := remote(ctx, p.peers, region, func(l *regional.Limiter) (result, error) {
-		r, err := visit(l)
-		moved = r.level.Moved
-		return r, err
+	level, err := remote(ctx, p.peers, region, func(l *regional.Limiter) (regional.Level, error) {
+		level, err := visit(l)
+		moved = level.Moved
+		return level, err
 	})
 	if err != nil {
 		w.noteFailed(t, moved)
 	}
-	return r.level, r.reply, err
+	return level, err
 }
 
 func pick[T any](r *rand.Rand, items ...T) T { return items[r.IntN(len(items))] }

@@ -2,12 +2,16 @@ package regional_test
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/binary"
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -53,7 +57,26 @@ func TestARetryWaitsForTheFirstCheck(t *testing.T) {
 	}
 }
 
-// While a node of 0.3.0 runs, receipts name neither key nor plan.
+// basicForm returns a receipt as 0.3.0 wrote it, with neither key nor plan.
+func basicForm(t *testing.T, text string) string {
+	t.Helper()
+	r, err := receipt.Parse(text)
+	require.NoError(t, err)
+
+	b := binary.AppendVarint([]byte{3}, r.At.UnixMicro())
+	add := func(texts ...string) {
+		for _, s := range texts {
+			b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
+		}
+	}
+	add(r.Customer, r.Region)
+	for _, e := range r.Entries {
+		b = binary.LittleEndian.AppendUint32(append(b, 0), e.Customer)
+		add(e.Meter, e.Region, e.OverflowMeter)
+	}
+	return base64.RawURLEncoding.EncodeToString(binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b))))
+}
+
 func TestABasicReceiptTakesNoCreditsAfterACancellation(t *testing.T) {
 	inWorld(t, `policies:
   - { id: a-free, match: {plan: free}, key: [customer], algorithm: quota, limit: 10/month, meter: calls, overflow: credits, onStoreFailure: closed }
@@ -61,10 +84,9 @@ func TestABasicReceiptTakesNoCreditsAfterACancellation(t *testing.T) {
   - { id: credits, key: [customer], algorithm: quota, limit: 500, period: lifetime, onStoreFailure: closed }`, func(t *testing.T, w *world) {
 		table, request := w.shareDirectory(), attributes{"apiKey": "k"}
 		enrol(table, "acme", "pro", "", "k")
-		w.basicReceipts = true
 		a := w.ask(t, "a", regional.Request{Attributes: request})
 		enrol(table, "acme", "cancelled", "", "k")
-		corrections, err := w.any("b").Adjust(t.Context(), regional.Adjustment{Attributes: request, Extra: 50, Receipt: a.Receipt})
+		corrections, err := w.any("b").Adjust(t.Context(), regional.Adjustment{Attributes: request, Extra: 50, Receipt: basicForm(t, a.Receipt)})
 		require.NoError(t, err)
 		require.Len(t, corrections, 1)
 		assert.Equal(t, "b-pro", corrections[0].Policy.ID)

@@ -67,7 +67,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 
 	t.Run("a report", func(t *testing.T) {
 		follow(t, 3, perDay, func(w *following) {
-			w.olderNode.Store(true) // so that the bucket stays divided
+			w.keepDivided(true)
 			lateBatch(w, 20)
 			assert.InDelta(t, 69, w.verdict("b", 1, 0).Remaining, 3)
 		})

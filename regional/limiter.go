@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,12 +15,10 @@ import (
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/node/recent"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/adapt"
 	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/busy"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -48,9 +45,9 @@ type Config struct {
 	Blocks *block.Set
 	// Recent, unless nil, remembers the key values of checks for Weir's own nodes.
 	Recent *recent.Limits
-	// NodeLogger replaces the default logger. It is for Weir's own use.
+	// NodeLogger replaces the default logger.
 	NodeLogger *slog.Logger
-	// NodeMemory replaces Go's memory limit in the bounds of queues. It is for Weir's own use.
+	// NodeMemory replaces Go's memory limit in the bounds of queues.
 	NodeMemory memory.Budget
 }
 
@@ -59,8 +56,8 @@ const epsilon = memstore.Epsilon
 // Limiter decides the checks of one node.
 type Limiter struct {
 	Config
-	// Calls serves the node and its peers. It is for Weir's own use.
-	Calls extra.Calls[Transfer, Level]
+	// Calls serves the node and its peers.
+	Calls extra.Calls
 
 	learnedHomes home.Store // Store, if it can keep learned homes
 	self         cluster.Self
@@ -117,27 +114,24 @@ func New(c Config) *Limiter {
 	l.roomToWait.Store(int64(c.NodeMemory.Fit(maxWaitingBytes, memory.Ample)))
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 
-	peers := &peerAdapter{Peers: adapt.Peers{Current: func() any { return l.Peers }}, config: &l.Config, metrics: l.metrics}
-	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{peers, l.policy}, Logger: c.NodeLogger, Memory: c.NodeMemory}
-	l.connectLimits(peers)
-	l.connectStages(peers)
+	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{c.Peers, l.policy}, Logger: c.NodeLogger, Memory: c.NodeMemory}
+	l.connectLimits()
+	l.connectStages()
 	l.adjuster = &adjust.Adjuster{
 		Self: &l.self, Work: l.work, Stores: l.stores, Tokens: l.tokens, Corrector: l.records.Corrector, Desk: l.records.Desk,
 		Local: l.local, Whole: l.whole, Floods: l.floods.Table,
 	}
 
-	l.Calls = extra.Calls[Transfer, Level]{
-		Visit: l.visit, SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
+	l.Calls = extra.Calls{
+		SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
 		LeasedWithID: l.leasedWithID, Stages: l.stageCounts, Activity: l.traffic, SharedAddresses: l.metrics.SharedAddresses,
 		LeaseAfter: l.planner.busy.SetRun,
 	}
-	if ledger, ok := c.Ledger.(optional.BacklogLedger); ok {
-		ledger.TellBacklog(l.records.Backlog)
-	}
-	if ledger, ok := c.Ledger.(optional.CorrectionLedger); ok {
-		l.records.Desk.Resume(ledger.KeepCorrections)
+	if c.Ledger != nil {
+		c.Ledger.TellBacklog(l.records.Backlog)
+		l.records.Desk.Resume(c.Ledger.KeepCorrections)
 	}
 
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Desk.Count})
@@ -145,11 +139,9 @@ func New(c Config) *Limiter {
 }
 
 // connectLimits builds the parts that keep limits in the stores and in the node's memory.
-func (l *Limiter) connectLimits(peers *peerAdapter) {
-	store := adapt.Store{Current: func() adapt.BasicStore { return l.Store }}
-	ledger := adapt.Ledger{Current: func() adapt.BasicLedger { return l.Ledger }}
-	recordStore, _ := l.Store.(optional.RecordStore)
-	extras := extra.Of(l.Store)
+func (l *Limiter) connectLimits() {
+	peers := countedPeers{l.Peers, l.metrics}
+	extras := l.Store.Extras()
 	l.learnedHomes = extras.Homes
 	if extras.SharedBy != nil {
 		extras.SharedBy(l.countNodes)
@@ -159,27 +151,27 @@ func (l *Limiter) connectLimits(peers *peerAdapter) {
 		Self: &l.self, Peers: peers, Store: l.local, Work: l.work, Metrics: l.metrics, Heard: l.hear,
 	})
 	l.stores = &stores.Regions{
-		Self: &l.self, Store: store, Peers: peers, Work: l.work,
+		Self: &l.self, Store: l.Store, Peers: peers, Work: l.work,
 		OnReset: func(ctx context.Context, key string) {
 			l.tokens.NotifyRegion(ctx, tokens.Notice{Key: key, Reset: true})
 		},
 	}
 	l.tokens = tokens.New(tokens.Config{
-		Self: &l.self, Store: store, LearnedHomes: l.learnedHomes, Peers: peers, Local: l.local, Whole: l.whole,
+		Self: &l.self, Store: l.Store, LearnedHomes: l.learnedHomes, Peers: peers, Local: l.local, Whole: l.whole,
 		Index: l.Index, Take: l.stores.Take, Work: l.work, Metrics: l.metrics,
 	})
 	l.records = records.New(records.Config{
-		Self: &l.self, Store: recordStore, Reports: extras.Reports, Lives: extras.Lives,
+		Self: &l.self, Store: l.Store, Reports: extras.Reports, Lives: extras.Lives,
 		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) }, ChargeSum: l.chargeSum,
-		Peers: recordPeers{peers, l.stores}, Ledger: ledger, Work: l.work, Metrics: l.metrics,
+		Peers: peers, Take: l.stores.Take, Ledger: l.Ledger, Work: l.work, Metrics: l.metrics,
 	})
 }
 
 // connectStages builds the stages of a check.
-func (l *Limiter) connectStages(peers *peerAdapter) {
-	l.receipts = &receipts{self: &l.self, peers: peers}
+func (l *Limiter) connectStages() {
+	l.receipts = &receipts{self: &l.self}
 	l.planner = &planner{
-		self: &l.self, config: &l.Config, peers: peers, index: l.Index, algorithms: algorithms{l},
+		self: &l.self, config: &l.Config, index: l.Index, algorithms: algorithms{l},
 		receipts: l.receipts, records: l.records, busy: busy.NewTable(), metrics: l.metrics,
 	}
 
@@ -218,7 +210,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 		for _, p := range x.Set().Policies {
 			next.units[p.Unit] = true
 			if p.Algorithm == quota.Quota {
-				l.startRecords()
+				l.records.Start()
 			}
 		}
 	}
@@ -230,26 +222,13 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 	}
 }
 
-func (l *Limiter) startRecords() {
-	l.records.Start()
-	if _, ok := l.Peers.(optional.HolderPeers); ok {
-		l.records.Neighbours.Greet()
-	}
-}
-
 // skipped lists the policies and overrides in force that this node does not apply.
 func (l *Limiter) skipped() []quota.Skipped {
 	index := l.Index()
 	if index == nil {
 		return nil
 	}
-	all := slices.Clone(index.Skipped())
-	for _, p := range index.Set().Policies {
-		if p.Algorithm == quota.Quota && !l.records.Supported() {
-			all = append(all, quota.Skipped{ID: p.ID, Reason: "the store keeps no usage records; implement regional.RecordStore"})
-		}
-	}
-	return all
+	return index.Skipped()
 }
 
 // Index returns the policies in force, or nil.

@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // inWorld runs a test on three regions with these policies.
@@ -208,9 +209,10 @@ func TestABudgetWhoseCostsAreKnownAfterwards(t *testing.T) {
 		left := 0.0
 		limit := w.nodes["a"][0].Index().Resolve(of)[0]
 		for _, nodes := range w.nodes {
-			_, here, err := nodes[0].Lend(t.Context(), quota.Loan{Policy: "tokens", Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill})
+			bucket := regional.Bucket{Policy: "tokens", Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill}
+			here, err := nodes[0].Transfer(t.Context(), regional.Transfer{Bucket: bucket, Op: parts.Read})
 			require.NoError(t, err)
-			left += here
+			left += here.Left
 		}
 		assert.InDelta(t, budget-used.Load(), left, 1, "nothing that was reserved is lost")
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
 )
@@ -11,13 +12,6 @@ import (
 // Memory is a Store in this process. It answers as the scripts of package lua
 // do, and forgets full buckets and members that ended. Safe for concurrent use.
 type Memory struct{ store *memstore.Store }
-
-var (
-	_ TrackingStore   = (*Memory)(nil)
-	_ LogStore        = (*Memory)(nil)
-	_ RecordStore     = (*Memory)(nil)
-	_ CorrectionStore = (*Memory)(nil)
-)
 
 // NewMemory returns an empty store, in which every limit is full.
 func NewMemory() *Memory { return &Memory{memstore.New()} }
@@ -58,27 +52,30 @@ func (m *Memory) Give(ctx context.Context, key, member string) error {
 	return m.store.Give(ctx, key, member)
 }
 
-// LendTracked implements TrackingStore.
+// LendTracked implements Store.
 func (m *Memory) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
 	return m.store.LendTracked(ctx, l, tracking, tally)
 }
 
-// FreeNewest implements LogStore.
+// FreeNewest implements Store.
 func (m *Memory) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
 	return m.store.FreeNewest(ctx, key, window)
 }
 
-// UpdateRecord implements RecordStore.
+// UpdateRecord implements Store.
 func (m *Memory) UpdateRecord(ctx context.Context, update quota.Update) (quota.Copy, error) {
 	return m.store.UpdateRecord(ctx, update)
 }
 
-// CorrectRecord implements CorrectionStore.
+// CorrectRecord implements Store.
 func (m *Memory) CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
 	return m.store.CorrectRecord(ctx, c)
 }
 
-// ScanRecords implements RecordStore.
+// ScanRecords implements Store.
 func (m *Memory) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 	return m.store.ScanRecords(ctx, visit)
 }
+
+// Extras implements Store.
+func (*Memory) Extras() extra.Store { return extra.Store{} }

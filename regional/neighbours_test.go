@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 const localQuota = "algorithm: quota, period: lifetime, limit: 100000"
@@ -54,7 +55,7 @@ func withManyNodes(t *testing.T, regions, nodes int, policy string, test func(*t
 		defer w.close()
 
 		w.each(func(l *regional.Limiter) {
-			l.Peers = slowPeers{peers{w, l.Region}, m, l.Node}
+			setPeers(l, slowPeers{peers{w, l.Region}, m, l.Node})
 			m.messages[l.Node] = &atomic.Int64{}
 			m.byName[l.Node] = l
 			m.holders = append(m.holders, l.Node)
@@ -113,8 +114,6 @@ func (p slowPeers) TransferLocal(ctx context.Context, node string, t regional.Tr
 	return p.peers.TransferLocal(ctx, node, t)
 }
 
-func (p slowPeers) MayExpireUnused() bool { return true }
-
 func (p slowPeers) Holders() []string { return p.m.holders }
 
 func (p slowPeers) Holder(node string) outage.Holder {
@@ -160,7 +159,7 @@ func TestOneHungNodeOfFiftyDelaysEachOtherNodeOnce(t *testing.T) {
 	lend := func(m *manyNodes, k string) {
 		key := m.a1.Index().Resolve(attributes{"k": k})[0].Key
 		_, err := m.a1.Transfer(m.t.Context(), regional.Transfer{
-			Bucket: regional.Bucket{Policy: "p", Key: key, Capacity: 100}, Op: regional.Withdraw, Amount: 10, UseLocal: true,
+			Bucket: regional.Bucket{Policy: "p", Key: key, Capacity: 100}, Op: parts.Withdraw, Amount: 10, UseLocal: true,
 		})
 		require.NoError(m.t, err)
 	}

@@ -22,8 +22,6 @@ type peers struct {
 	region string
 }
 
-func (p peers) StoreShares() bool { return !p.w.noStoredShares.Load() }
-
 // cross is one way between two regions.
 func (p peers) cross(ctx context.Context, to string) error {
 	w := p.w
@@ -77,14 +75,6 @@ func (p peers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.
 	return p.neighbour(node).Borrow(ctx, l), nil
 }
 
-func (p peers) Lend(ctx context.Context, region string, loan quota.Loan) (moved, left float64, err error) {
-	r, err := remote(ctx, p, region, func(l *regional.Limiter) (r [2]float64, err error) {
-		r[0], r[1], err = l.Lend(ctx, loan)
-		return r, err
-	})
-	return r[0], r[1], err
-}
-
 func (p peers) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
 	return remote(ctx, p, region, func(l *regional.Limiter) ([]quota.Result, error) { return l.Take(ctx, entries) })
 }
@@ -101,10 +91,6 @@ func (p peers) Transfer(ctx context.Context, region string, t regional.Transfer)
 func (p peers) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
 	return remote(ctx, p, region, func(l *regional.Limiter) (bool, error) { return l.FreeNewest(ctx, key, window) })
 }
-
-func (p peers) AllSupportLives() bool { return !p.w.noRoutine.Load() }
-
-func (p peers) ReadFullReceipts() bool { return !p.w.basicReceipts }
 
 func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
 	return remote(ctx, p, region, func(l *regional.Limiter) (quota.Record, error) { return l.SyncQuota(ctx, u) })
@@ -143,14 +129,21 @@ func (p peers) Forget(ctx context.Context, node string, n regional.Notice) error
 	return nil
 }
 
-func (p peers) KeepWholeLimits() bool { return !p.w.olderNeighbour.Load() }
-
-func (p peers) KeepWholeSlots() bool { return p.KeepWholeLimits() }
-
 func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) error {
 	if len(charges) > outage.MaxCharges {
 		return quota.ErrInvalid
 	}
 	p.neighbour(node).Calls.Charge(charges)
 	return nil
+}
+
+// Holders leaves out the other regions' nodes, which manyNodes adds.
+func (p peers) Holders() []string { return p.Nodes() }
+
+func (p peers) Holder(node string) outage.Holder {
+	return p.w.member(p.region, int(node[1]-'1')).Calls.Holder
+}
+
+func (p peers) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (regional.Heartbeat, error) { return l.Heartbeat(withShares), nil })
 }

@@ -26,12 +26,12 @@ type paying struct {
 
 func withPlans(t *testing.T, regions int, policies string, test func(*testing.T, *paying)) {
 	t.Helper()
+	books := &ledger{records: map[string]quota.Record{}}
 	withOutages(t, regions, 4, "- { id: none, key: k, limit: 1/s, onStoreFailure: open }", func(t *testing.T, w *outages) {
-		p := &paying{outages: w, ledger: &ledger{records: map[string]quota.Record{}}}
-		w.each(func(node *regional.Limiter) { node.Ledger = p.ledger })
+		p := &paying{outages: w, ledger: books}
 		p.offer(policies)
 		test(t, p)
-	})
+	}, reportingTo(books))
 }
 
 func inEachOutage(t *testing.T, policies string, test func(*testing.T, *paying)) {

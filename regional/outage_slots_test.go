@@ -133,17 +133,16 @@ func TestWithoutRedisASlotIsReleasedInAnyRegion(t *testing.T) {
 	})
 }
 
-func TestEqualPartsOfSlotsAreReleasedOnAnyNodeUnlessOneIsOlder(t *testing.T) {
+func TestEqualPartsOfSlotsAreReleasedOnAnyNode(t *testing.T) {
 	t.Parallel()
-	for fields, older := range map[string]bool{"": false, "key: k, overdraft: false, ": false, "key: k, ": true} {
+	for _, fields := range []string{"", "key: k, overdraft: false, "} {
 		withOutages(t, 1, 4, "- { id: p, onStoreFailure: local, "+fields+fourSlots+" }", func(t *testing.T, w *outages) {
-			w.olderNeighbour.Store(older)
 			defer w.servers["a"].Refuse()()
 			c := slotCustomer{w, "a", theKey}
 			require.True(t, c.take(0, "first"))
 			require.False(t, c.take(0, "second"))
 			_ = w.node("a2").Release(t.Context(), theKey, "first") // fails in Redis
-			assert.Equal(t, !older, c.take(0, "second"), fields)
+			assert.True(t, c.take(0, "second"), fields)
 		})
 	}
 }

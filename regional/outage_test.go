@@ -59,18 +59,13 @@ func TestWithoutRedisOneNodeAdmitsTheWholeLimitAndAsksNobody(t *testing.T) {
 
 func TestLimitsThatKeepEqualPartsWithoutRedis(t *testing.T) {
 	t.Parallel()
-	const olderNode = "description: an older node runs"
 	for _, fields := range []string{
 		"key: k, overdraft: false, " + slowBucket, "key: k, overdraft: false, " + dailyLog, slowBucket, dailyLog,
 		"key: k, enforcement: leased, " + slowBucket, "key: k, subBuckets: 2, " + slowBucket, "key: k, maxWait: 1s, " + slowBucket,
-		"key: k, overdraft: false, algorithm: concurrency, limit: 20", "key: k, algorithm: quota, limit: 20/month", olderNode,
+		"key: k, overdraft: false, algorithm: concurrency, limit: 20", "key: k, algorithm: quota, limit: 20/month",
 	} {
 		policy := "- { id: p, onStoreFailure: local, " + fields + " }"
-		if fields == olderNode {
-			policy = localPolicy(slowBucket)
-		}
 		withOutages(t, 1, 4, policy, func(t *testing.T, w *outages) {
-			w.olderNeighbour.Store(fields == olderNode)
 			defer w.servers["a"].Refuse()()
 			assert.Equal(t, 5, w.passAt("a1", theKey, 40, 0), fields)
 		})
@@ -155,7 +150,7 @@ func TestTheHeaviestSubjectsAreToldFirst(t *testing.T) {
 func TestOtherRegionsBorrowTheShareOfARegionWithoutRedis(t *testing.T) {
 	t.Parallel()
 	withOutages(t, 3, 2, localPolicy("capacity: 60, refillPerDay: 1"), func(t *testing.T, w *outages) {
-		w.olderNode.Store(true) // no overdrafts make up for the share
+		w.keepDivided(true) // no overdrafts make up for the share
 		defer w.servers["a"].Refuse()()
 		require.Equal(t, 60, w.passAt("a1", theKey, 100, 0))
 		time.Sleep(told)

@@ -32,7 +32,7 @@ func (r *failingRedis) hang() (heal func()) {
 	return func() { close(open) }
 }
 
-func withOutages(t *testing.T, regions, nodes int, policies string, test func(*testing.T, *outages)) {
+func withOutages(t *testing.T, regions, nodes int, policies string, test func(*testing.T, *outages), options ...option) {
 	t.Helper()
 	parsed, err := quota.Parse([]byte(policies))
 	require.NoError(t, err)
@@ -47,7 +47,7 @@ func withOutages(t *testing.T, regions, nodes int, policies string, test func(*t
 			w.servers[region] = r
 			w.redis[region] = r.Server
 			return r.Store
-		})}
+		}, options...)}
 		defer w.close()
 		w.apply(parsed...)
 		w.withHomes(func() {

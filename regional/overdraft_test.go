@@ -165,7 +165,6 @@ func TestSomeBucketsNeverOverdrawAndSayWhyTheyDeny(t *testing.T) {
 		"closed":           func(w *following) { w.policy.OnStoreFailure = quota.Closed },
 		"overdraft: false": func(w *following) { w.policy.Overdraft = new(false) },
 		"no key":           func(w *following) { w.policy.Key = nil },
-		"an older node":    func(w *following) { w.noOverdrafts.Store(true) },
 	} {
 		for _, limit := range []chaos.Limit{burst20, {Capacity: 20, Refill: 0.001}} {
 			follow(t, 3, limit, func(w *following) {

@@ -5,41 +5,57 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/stores"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
-// Peers reaches the other nodes. Its lists hold live nodes and their regions, including this one.
+// Peers reaches the other nodes. A call that names a region goes to any of its nodes, and a call that
+// names a node goes to one of this region. Each arrives at the method of the same name in Limiter or Limiter.Calls.
 type Peers interface {
+	// Regions lists those with live nodes, including this one.
 	Regions() []string
-	// Nodes of this region.
+	// Nodes lists the live nodes of this region, including this one.
 	Nodes() []string
-	// Borrow calls Limiter.Borrow on a node of this region.
-	Borrow(ctx context.Context, node string, l quota.Loan) (Borrowed, error)
-	// Lend, Take and Give call the Limiter's methods on any node of another region.
-	Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error)
-	Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error)
-	Give(ctx context.Context, region string, entries []quota.Entry) error
+	Heartbeat(ctx context.Context, region string, withShares bool) (Heartbeat, error)
+
+	stores.Peers
+	tokens.Peers
+	records.Peers
 }
 
-// RegionPeers is Peers with further calls to other regions, each to the Limiter's method
-// of the same name. Estimates, refunds of log entries and quotas across regions need them.
-type RegionPeers interface {
-	Transfer(ctx context.Context, region string, t Transfer) (Level, error)
-	FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error)
-	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
-	DecideQuota(ctx context.Context, region string, r QuotaRequest) (QuotaDecision, error)
+// countedPeers counts the calls to other regions that a check or a correction waits for.
+type countedPeers struct {
+	Peers
+	metrics *observe.Metrics
 }
 
-// CorrectionPeers is Peers that can call Limiter.CorrectQuota in another region. Without it, or
-// if the call returns errors.ErrUnsupported, each region corrects its own copy of a record.
-type CorrectionPeers interface {
-	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
+func (p countedPeers) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
+	results, err := p.Peers.Take(ctx, region, entries)
+	p.metrics.Asked(region, err)
+	return results, err
 }
 
-// NeighbourPeers is Peers with calls that concern the memory of one node in this region.
-type NeighbourPeers interface {
-	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
-	Forget(ctx context.Context, node string, n Notice) error
+func (p countedPeers) Transfer(ctx context.Context, region string, t Transfer) (Level, error) {
+	level, err := p.Peers.Transfer(ctx, region, t)
+	p.metrics.Asked(region, err)
+	return level, err
 }
+
+func (p countedPeers) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	result, err := p.Peers.CorrectQuota(ctx, region, c)
+	p.metrics.Asked(region, err)
+	return result, err
+}
+
+// clusterView adds the policies in force to the lists of regions and nodes.
+type clusterView struct {
+	Peers
+	policy func(id string) *quota.Policy
+}
+
+func (v *clusterView) Policy(id string) *quota.Policy { return v.policy(id) }
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {

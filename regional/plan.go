@@ -53,7 +53,6 @@ const (
 type planner struct {
 	self       *cluster.Self
 	config     *Config
-	peers      *peerAdapter
 	index      func() *quota.Index
 	algorithms algorithms
 	receipts   *receipts
@@ -70,7 +69,7 @@ func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 		if limit.MissingKey != "" && !k.Look {
 			pl.metrics.MissingKey(limit.Policy)
 		}
-		if pl.skips(limit) {
+		if skippedByKey(limit) {
 			continue
 		}
 		k.charges = append(k.charges, charge{})
@@ -119,10 +118,9 @@ func (k *check) oneScript(c *charge) bool {
 	})
 }
 
-// skips reports whether a matching limit does not apply after all.
-func (pl *planner) skips(limit *quota.Limit) bool {
-	skippedByKey := limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip
-	return skippedByKey || (limit.Policy.Algorithm == quota.Quota && !pl.records.Supported())
+// skippedByKey reports whether a matching limit does not apply after all.
+func skippedByKey(limit *quota.Limit) bool {
+	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip
 }
 
 func deniedByKey(limit *quota.Limit) bool {

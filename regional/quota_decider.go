@@ -13,30 +13,15 @@ import (
 )
 
 // QuotaRequest asks a key's home region to decide a check near the end of a quota.
-type QuotaRequest struct {
-	Account quota.Account
-	Cost    int64
-	// FailClosed denies the check when a region does not answer.
-	FailClosed bool
-	// Terms of the check.
-	Terms quota.Terms
-}
+type QuotaRequest = decide.Request
 
 // QuotaDecision answers a QuotaRequest.
-type QuotaDecision struct {
-	// Admitted says that the cost is charged.
-	Admitted bool
-	// Incomplete says that onStoreFailure decided, because a region did not answer.
-	Incomplete bool
-	// Record as the home region knows it; empty if the decision involved no sync.
-	Record quota.Record
-}
+type QuotaDecision = decide.Decision
 
 // DecideQuota charges a cost, syncs the record with all regions, and returns the cost unless the
 // total still fits. Several regions may do this at once; a home only keeps them from denying each other.
 func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
-	d, err := l.records.Decider.Serve(ctx, decide.Request(r))
-	return QuotaDecision(d), err
+	return l.records.Decider.Serve(ctx, r)
 }
 
 // SyncQuota merges a record into this region's copy and returns the result.
@@ -108,7 +93,7 @@ func (qs *quotaStages) timeToSync(ctx context.Context, c *charge) syncTime {
 // exceedAllowance decides a cost that the region may not admit by itself.
 func (qs *quotaStages) exceedAllowance(ctx context.Context, c *charge, t syncTime) {
 	switch {
-	case t != ample && qs.mayOverdraw(c):
+	case t != ample && c.mayOverdraw():
 		c.requeue()
 		c.entry.Quota.Cautious = false
 		c.entry.Quota.Wanted.Overdraft = true
@@ -128,9 +113,9 @@ func (c *charge) mayOutwaitStore() bool {
 }
 
 // mayOverdraw reports whether the store has yet to be asked to admit a charge beyond the region's allowance.
-func (qs *quotaStages) mayOverdraw(c *charge) bool {
+func (c *charge) mayOverdraw() bool {
 	permitted := c.onFailure != quota.Closed && (c.Policy.Overdraft == nil || *c.Policy.Overdraft)
-	return permitted && !c.entry.Quota.Wanted.Overdraft && c.remaining >= c.need && qs.records.Copies.Regions.AllSupportLives()
+	return permitted && !c.entry.Quota.Wanted.Overdraft && c.remaining >= c.need
 }
 
 func (qs *quotaStages) compare(ctx context.Context, c *charge, t syncTime) {

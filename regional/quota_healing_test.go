@@ -105,7 +105,7 @@ func (p peersWithFullRedis) DecideQuota(ctx context.Context, region string, r re
 
 func TestChecksDoNotKeepWaitingForARegionWhoseRedisIsFull(t *testing.T) {
 	withLedger(t, monthly(1, "onStoreFailure: local"), func(t *testing.T, w *world, _ *ledger) {
-		w.each(func(node *regional.Limiter) { node.Peers = peersWithFullRedis{peers{w, node.Region}} })
+		w.each(func(node *regional.Limiter) { setPeers(node, peersWithFullRedis{peers{w, node.Region}}) })
 
 		const roundTrip = 100 * ms
 		var slow int

@@ -13,16 +13,24 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-// ledgerFunc adapts a function to regional.Ledger.
-type ledgerFunc func(context.Context, []quota.Usage) ([]quota.Record, error)
+// funcLedger answers reports with a function.
+type funcLedger struct {
+	report.NoSafeguards
+	answer func(context.Context, []quota.Usage) ([]quota.Record, error)
+}
 
-func (f ledgerFunc) ReportUsage(ctx context.Context, u []quota.Usage) ([]quota.Record, error) {
-	return f(ctx, u)
+func ledgerFunc(answer func(context.Context, []quota.Usage) ([]quota.Record, error)) funcLedger {
+	return funcLedger{answer: answer}
+}
+
+func (f funcLedger) ReportUsage(ctx context.Context, u []quota.Usage) ([]quota.Record, error) {
+	return f.answer(ctx, u)
 }
 
 // lone runs a test on the only node of a cluster.
@@ -195,7 +203,7 @@ func TestAQuotaCountsAMissingRegionUnlessItIsRetired(t *testing.T) {
 			gone.Store(true)
 			w.silence("c")
 			w.each(func(node *regional.Limiter) {
-				node.Peers = without{peers{w, node.Region}, gone}
+				setPeers(node, without{peers{w, node.Region}, gone})
 				node.SetRegions(quota.RegionList{"a": quota.RegionActive, "b": quota.RegionActive, "c": state})
 			})
 			w.apply(policies...)

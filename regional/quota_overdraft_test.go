@@ -45,15 +45,13 @@ func TestAQuotaDoesNotOverdrawInDoubt(t *testing.T) {
 			w.spend(t, "b", 20)
 			time.Sleep(50 * time.Second)
 		},
-		"a new life":    func(_ *testing.T, _ *world, r *simredis.Server) { r.Save(); r.Restart() },
-		"an older node": func(_ *testing.T, w *world, _ *simredis.Server) { w.noRoutine.Store(true) },
+		"a new life": func(_ *testing.T, _ *world, r *simredis.Server) { r.Save(); r.Restart() },
 	} {
 		withRedis(t, monthly(1000, ""), func(t *testing.T, w *world, l *ledger, redis *simredis.Server) {
 			w.spend(t, "a", 1)
 			l.billed()
 			doubt(t, w, redis)
 			assert.False(t, w.hurry(t, "a", 400).Allowed, name)
-			w.noRoutine.Store(false)
 			time.Sleep(15 * time.Second)
 			assert.True(t, w.hurry(t, "a", 400).Allowed, name)
 		})

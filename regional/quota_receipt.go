@@ -5,7 +5,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -13,8 +12,7 @@ import (
 
 // receipts writes the receipts of checks. settle_plan.go reads them.
 type receipts struct {
-	self  *cluster.Self
-	peers optional.ReceiptPeers
+	self *cluster.Self
 }
 
 // of returns the receipt of a check as it stands, or "" if a correction would not need one.
@@ -48,7 +46,7 @@ func (rs *receipts) of(k *check) string {
 	if len(entries)+len(uncharged) == 0 && !rs.estimatesSharedCost(k) {
 		return ""
 	}
-	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Uncharged: uncharged, Basic: !rs.peers.ReadFullReceipts()}
+	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Uncharged: uncharged}
 	if r.Customer != "" {
 		r.Key = keyDigest(k.Attributes)
 	}
@@ -104,6 +102,9 @@ func (rs *receipts) addTo(k *check, result outcome, a *Answer) {
 		if first, err := receipt.Parse(k.marker.note); err == nil {
 			first.Uncharged = k.uncharged() // shadows decide after the note is stored
 			a.Receipt, a.Time = first.String(), first.At
+			if first.Basic { // it lacks what String writes
+				a.Receipt = k.marker.note
+			}
 			return
 		}
 	}

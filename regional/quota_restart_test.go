@@ -22,13 +22,13 @@ func withRedis(t *testing.T, document string, test func(t *testing.T, w *world, 
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
 		var servers []*simredis.Server
-		w, l := newWorld(t, 3, 1, func(tb testing.TB) regional.Store {
+		l := &ledger{records: map[string]quota.Record{}}
+		w := newWorld(t, 3, 1, func(tb testing.TB) regional.Store {
 			tb.Helper()
 			servers = append(servers, simredis.New(tb))
 			return servers[len(servers)-1].Store
-		}), &ledger{records: map[string]quota.Record{}}
+		}, reportingTo(l))
 		defer w.close()
-		w.each(func(node *regional.Limiter) { node.Ledger = l })
 		w.apply(parsed(t, document)...)
 		test(t, w, l, servers[0])
 	})

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -40,7 +39,12 @@ func TestAQuietCustomerCostsFewScripts(t *testing.T) {
 	} {
 		simtime.Test(t, func(t *testing.T) {
 			var scripts atomic.Int64
-			w, l := newWorld(t, c.regions, 1, func(tb testing.TB) regional.Store {
+			l := &ledger{records: map[string]quota.Record{}}
+			var options []option
+			if c.ledger {
+				options = append(options, reportingTo(l))
+			}
+			w := newWorld(t, c.regions, 1, func(tb testing.TB) regional.Store {
 				tb.Helper()
 				redis := miniredis.NewMiniRedis()
 				store := simredis.ScriptsOn(tb, redis)
@@ -52,11 +56,8 @@ func TestAQuietCustomerCostsFewScripts(t *testing.T) {
 					return false
 				})
 				return store
-			}), &ledger{records: map[string]quota.Record{}}
+			}, options...)
 			defer w.close()
-			if c.ledger {
-				w.each(func(node *regional.Limiter) { node.Ledger = l })
-			}
 			w.apply(parsed(t, monthly(10_000, ""))...)
 			for pass, want := range []int64{c.first, c.later, c.later} {
 				scripts.Store(0)
@@ -79,23 +80,19 @@ func TestAQuietCustomerCostsFewScripts(t *testing.T) {
 func TestSmallUsageReachesAllRegionsUnlessItIsRoutine(t *testing.T) {
 	for name, c := range map[string]struct {
 		policy    string
-		older     bool
 		elsewhere int64
 	}{
-		"routine":          {"onStoreFailure: open", false, 1},
-		"an older process": {"onStoreFailure: open", true, 4},
-		"never waits":      {"onStoreFailure: open, borrowWait: 0s", false, 4},
+		"routine":     {"onStoreFailure: open", 1},
+		"never waits": {"onStoreFailure: open, borrowWait: 0s", 4},
 	} {
 		withLedger(t, monthly(1_000_000, c.policy), func(t *testing.T, w *world, l *ledger) {
 			w.passing(t, 1, "a")
 			require.Equal(t, 1, l.billed())
-			w.noRoutine.Store(c.older)
 			w.passing(t, 3, "a")
 			time.Sleep(5 * time.Second)
 			var used []int64
 			for _, region := range []string{"b", "c"} {
-				store, _ := w.any(region).Store.(regional.RecordStore)
-				require.NoError(t, store.ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+				require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
 			}
 			assert.Equal(t, []int64{c.elsewhere, c.elsewhere}, used, name)
 			assert.Equal(t, 4, l.billed(), name)
@@ -219,8 +216,7 @@ func TestUsageWithoutABoundDoesNotWaitForASlowLedger(t *testing.T) {
 		require.Less(t, l.used(), 2*customers)
 		elsewhere := map[string]bool{}
 		for _, region := range []string{"b", "c"} {
-			store, _ := w.any(region).Store.(regional.RecordStore)
-			require.NoError(t, store.ScanRecords(t.Context(), func(c quota.Copy) {
+			require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), func(c quota.Copy) {
 				l.mu.Lock()
 				defer l.mu.Unlock()
 				if c.Record.Used() == 2 || l.records[c.Account.Key].Used() == 2 {
@@ -253,11 +249,13 @@ func (l *timingOutLedger) ReportUsage(ctx context.Context, usage []quota.Usage) 
 }
 
 func TestOneTimeoutOfASlowLedgerDoesNotBackUpTheQueue(t *testing.T) {
-	withLedger(t, monthly(10_000, ""), func(t *testing.T, w *world, l *ledger) {
+	simtime.Test(t, func(t *testing.T) {
 		const customers = 3000
+		l := &ledger{records: map[string]quota.Record{}}
 		slow := &timingOutLedger{ledger: l}
-		synctest.Wait() // until the nodes have read the first ledger
-		w.each(func(node *regional.Limiter) { node.Ledger = slow })
+		w := newWorld(t, 3, 1, healthy, reportingTo(slow))
+		defer w.close()
+		w.apply(parsed(t, monthly(10_000, ""))...)
 		checkAll := func() {
 			for i := range customers {
 				_, _ = w.nodes["a"][0].Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(i)}, Cost: 1})

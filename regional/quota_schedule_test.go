@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -31,14 +32,8 @@ const (
 	ownCountsAtTheCharge
 )
 
-type recordStore interface {
-	regional.Store
-	regional.RecordStore
-	regional.CorrectionStore
-}
-
 type breakingStore struct {
-	recordStore
+	regional.Store
 	broken rule
 }
 
@@ -51,8 +46,11 @@ func deciding(ctx context.Context) context.Context {
 	return context.WithValue(ctx, decisionKey{}, &decision{})
 }
 
+// Extras hides the batches, so that every update passes UpdateRecord.
+func (breakingStore) Extras() extra.Store { return extra.Store{} }
+
 func (s breakingStore) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
-	results, err := s.recordStore.Take(ctx, groups...)
+	results, err := s.Store.Take(ctx, groups...)
 	if d, ok := ctx.Value(decisionKey{}).(*decision); ok && err == nil {
 		d.returnedAtCharge.Store(results[0][0].Receipt.Own.Returned)
 	}
@@ -62,14 +60,14 @@ func (s breakingStore) Take(ctx context.Context, groups ...[]quota.Entry) ([][]q
 func (s breakingStore) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
 	endOfSync := u.Synced.Writer != ""
 	if endOfSync && s.broken == mergeBeforeAgreed {
-		_, _ = s.recordStore.UpdateRecord(ctx, quota.Update{Account: u.Account, Merge: quota.Record{Agreed: u.Merge.Agreed}})
+		_, _ = s.Store.UpdateRecord(ctx, quota.Update{Account: u.Account, Merge: quota.Record{Agreed: u.Merge.Agreed}})
 		time.Sleep(200 * ms)
 	}
 	if endOfSync && s.broken == agreeOnWhatWasSent {
-		now, _ := s.recordStore.UpdateRecord(ctx, u)
+		now, _ := s.Store.UpdateRecord(ctx, u)
 		u.Merge.Agreed = now.Record.Total().Spent
 	}
-	c, err := s.recordStore.UpdateRecord(ctx, u)
+	c, err := s.Store.UpdateRecord(ctx, u)
 	if d, ok := ctx.Value(decisionKey{}).(*decision); ok && endOfSync && s.broken == ownCountsAtTheCharge {
 		c.Record.Granted += c.Record.Writers[c.Version.Writer].Returned - d.returnedAtCharge.Load()
 	}
@@ -134,14 +132,13 @@ func quotaSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 		r := rand.New(rand.NewPCG(seed, 4))
 		w := newWorld(t, 2+r.IntN(1+r.IntN(4)), seed, func(tb testing.TB) regional.Store {
 			tb.Helper()
-			records, _ := store(tb).(recordStore)
-			return breakingStore{records, broken}
+			return breakingStore{store(tb), broken}
 		})
 		defer w.close()
 		w.oneWay, w.lose = time.Duration(r.IntN(60))*ms, float64(r.IntN(2))*r.Float64()/5
 		greedy := seed%2 == 1
 		w.each(func(l *regional.Limiter) {
-			l.Peers = unorderedPeers{peers{w, l.Region}, broken, &sync.Map{}, greedy && l.Node != "a1"}
+			setPeers(l, unorderedPeers{peers{w, l.Region}, broken, &sync.Map{}, greedy && l.Node != "a1"})
 		})
 		limit := 1 + r.Int64N(60)
 		w.apply(quota.Policy{ID: "p", Key: []string{"k"}, Algorithm: quota.Quota, Period: "month", Numbers: quota.Numbers{Limit: &limit}, OnStoreFailure: quota.Closed})

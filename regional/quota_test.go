@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -25,6 +26,7 @@ func monthly(limit int, more string) string {
 
 // ledger stands in for PostgreSQL.
 type ledger struct {
+	report.NoSafeguards
 	mu      sync.Mutex
 	records map[string]quota.Record
 	down    atomic.Bool
@@ -67,9 +69,9 @@ func withLedger(t *testing.T, document string, test func(t *testing.T, w *world,
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
 	simtime.Test(t, func(t *testing.T) {
-		w, l := newWorld(t, 3, 1, healthy), &ledger{records: map[string]quota.Record{}}
+		l := &ledger{records: map[string]quota.Record{}}
+		w := newWorld(t, 3, 1, healthy, reportingTo(l))
 		defer w.close()
-		w.each(func(node *regional.Limiter) { node.Ledger = l })
 		w.apply(policies...)
 		test(t, w, l)
 	})

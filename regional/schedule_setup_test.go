@@ -18,7 +18,7 @@ type setup struct {
 	store     func(testing.TB) regional.Store
 	onFailure string
 	// homes leaves out everything that keeps a bucket divided.
-	homes, olderNode, noOverdraft bool
+	homes, divided, noOverdraft bool
 	// deadlines holds those that a check chooses from; 0 is none.
 	deadlines []time.Duration
 	// largeCosts go up to the capacity.
@@ -39,7 +39,7 @@ func drawSetup(seed uint64, homes bool) setup {
 	case r.IntN(2) == 0:
 		s.onFailure = quota.Closed
 	default:
-		s.olderNode = true
+		s.divided = true
 	}
 	return s
 }
@@ -47,7 +47,7 @@ func drawSetup(seed uint64, homes bool) setup {
 func (s setup) overdraws() bool { return s.homes && !s.noOverdraft }
 
 func (s setup) configure(w *following, p *quota.Policy) {
-	w.olderNode.Store(s.olderNode)
+	w.keepDivided(s.divided)
 	p.OnStoreFailure = s.onFailure
 	if s.homes {
 		p.Enforcement, p.SubBuckets = "", 0

@@ -112,8 +112,6 @@ func schedule(t *testing.T, seed uint64, s setup, f fault) (excess float64) {
 			})
 		})
 		balancer := coordinator.New(shares, policies, func() []coordinator.Node { return nodes }, interval)
-		w.noStoredShares.Store(s.olderNode || seed%5 == 4)
-		balancer.SharesAreStored = func() bool { return !w.noStoredShares.Load() }
 		all.Go(func() {
 			before := map[string]float64{}
 			for ctx.Err() == nil {

@@ -126,7 +126,7 @@ func (s *shift) stored() (values []string) {
 }
 
 // playShift returns the tokens that the customer did not get, as a fraction of the capacity.
-// olderUntil says when the last node of 0.9.0 stops: "start", "move" or "end".
+// olderUntil says until when the stores write the values of 0.9.0: "start", "move" or "end".
 func playShift(t *testing.T, seed uint64, olderUntil string) (lost float64, log string) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 5))
@@ -208,7 +208,6 @@ func TestABurstThatJoinsABackgroundRoundLeavesTheBucketEven(t *testing.T) {
 	}
 }
 
-// This is why a coordinator keeps its slow pace while a node of 0.9.0 runs.
 func TestTheOracleNoticesTokensThatDoNotFollowTheirShare(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {

@@ -41,10 +41,10 @@ func (l *Limiter) keepSlots(k *check) {
 }
 
 // withoutUnreleasable removes the slots of an address check that might never be released. A gateway
-// names no holder and sends no release, and an older node would ignore the release. A look takes none.
-func (pl *planner) withoutUnreleasable(k *check, limits []quota.Limit) []quota.Limit {
+// names no holder and sends no release. A look takes none.
+func withoutUnreleasable(k *check, limits []quota.Limit) []quota.Limit {
 	return slices.DeleteFunc(limits, func(l quota.Limit) bool {
-		return stage.IsAddressSlots(l.Key) && !k.Look && (k.Holder == "" || !pl.peers.ReleaseAddressSlots())
+		return stage.IsAddressSlots(l.Key) && !k.Look && k.Holder == ""
 	})
 }
 

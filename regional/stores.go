@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/optional"
+	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -16,35 +17,22 @@ type Store interface {
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	// Lend moves tokens out of a bucket or into it, and returns how many moved and are left.
 	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)
+	// LendTracked is Lend that also applies a tally to the bucket's quota.Estimate.
+	LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error)
 	// Give removes a member from a set. Without a member it deletes the key, which fills its limit.
 	Give(ctx context.Context, key, member string) error
-}
-
-// TrackingStore is a Store that keeps a quota.Estimate with its buckets. With other
-// stores, a node learns the other regions' balances only when it borrows.
-type TrackingStore interface {
-	// LendTracked is Lend that also applies a tally to the estimate.
-	LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error)
-}
-
-// LogStore is a Store that can refund entries of sliding logs.
-type LogStore interface {
-	// FreeNewest removes the newest entry and reports whether there was one.
+	// FreeNewest removes the newest entry of a sliding log, and reports whether there was one.
 	FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error)
-}
 
-// RecordStore is a Store that keeps the usage records of quotas, and whose Take
-// understands quota.Entry.Quota. With other stores, quota policies are skipped.
-type RecordStore interface {
+	// UpdateRecord changes or reads the usage record of a quota.
 	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
+	// CorrectRecord applies a correction and its marker in one step.
+	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
 	// ScanRecords visits every record. It may call visit concurrently.
 	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
-}
 
-// CorrectionStore is a RecordStore that applies a correction and its marker in one step. With other
-// stores, a Settle or Refund that times out cannot be retried, and only a receipt leads to an overflow quota.
-type CorrectionStore interface {
-	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
+	// Extras returns what the store offers beyond one in memory.
+	Extras() extra.Store
 }
 
 // Ledger is the durable copy of all usage records. A check waits for it only
@@ -52,15 +40,5 @@ type CorrectionStore interface {
 type Ledger interface {
 	// ReportUsage merges records into the ledger and returns its own, in the same order.
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+	report.Safeguards
 }
-
-// The limiter looks for the interfaces of package optional, so the released ones must imply them.
-var (
-	_ optional.TrackingStore   = TrackingStore(nil)
-	_ optional.LogStore        = LogStore(nil)
-	_ optional.CorrectionStore = CorrectionStore(nil)
-	_ optional.RecordStore     = interface {
-		Store
-		RecordStore
-	}(nil)
-)

@@ -99,7 +99,6 @@ func TestNoTakeover(t *testing.T) {
 	}{
 		"a closed policy":        {quota.Closed, func(w *watched) { w.cut(isolated...) }},
 		"another region hears b": {quota.Open, func(w *watched) { w.cut("ab", "ba") }},
-		"an older region might":  {quota.Open, func(w *watched) { w.cut("ab", "ba"); w.change(func() { w.older = inC }) }},
 		"answers come late": {quota.Open, func(w *watched) {
 			for range 3 { // ends at a round trip of 4.6 s
 				w.change(func() { w.slow += 1500 * time.Millisecond })

@@ -1,9 +1,7 @@
 package regional_test
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -24,7 +22,6 @@ type watched struct {
 	// These are guarded by world.mu.
 	cuts    []string // "ab" drops the calls from a to b, and their answers
 	unseen  []string // "ab" hides b from the gossip of a
-	older   []string // regions whose nodes do not know heartbeats
 	slow    time.Duration
 	checked int // customers so far
 }
@@ -44,7 +41,7 @@ func watchOn(t *testing.T, store func(testing.TB) regional.Store, p quota.Policy
 		p.ID, p.Key = "p", []string{"k"}
 		w := &watched{world: newWorld(t, 3, 1, store), policy: p}
 		w.apply(p)
-		w.each(func(l *regional.Limiter) { l.Peers = watchedPeers{peers{w.world, l.Region}, w} })
+		w.each(func(l *regional.Limiter) { setPeers(l, watchedPeers{peers{w.world, l.Region}, w}) })
 		w.share(1.0/3, 1.0/3, 1.0/3)
 		w.list(quota.RegionActive)
 		ctx, stop := context.WithCancel(t.Context())
@@ -167,14 +164,8 @@ func (p watchedPeers) Take(ctx context.Context, region string, entries []quota.E
 }
 
 func (p watchedPeers) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {
-	var older error
-	p.links.change(func() {
-		if slices.Contains(p.links.older, region) {
-			older = errors.ErrUnsupported
-		}
-	})
-	if err := cmp.Or(p.reach(ctx, region), older); err != nil {
+	if err := p.reach(ctx, region); err != nil {
 		return regional.Heartbeat{}, err
 	}
-	return remote(ctx, p.peers, region, func(l *regional.Limiter) (regional.Heartbeat, error) { return l.Heartbeat(withShares), nil })
+	return p.peers.Heartbeat(ctx, region, withShares)
 }

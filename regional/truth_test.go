@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // truthRun plays one customer and compares every answer with a central bucket
@@ -255,9 +256,12 @@ func TestEveningOutThePartsDoesNotUndoAReset(t *testing.T) {
 
 // Without estimates in the store, nodes know only what they learn by borrowing.
 func TestTheOracleNoticesWrongAnswers(t *testing.T) {
+	untracked := func(testing.TB) regional.Store {
+		return retracked{regional.NewMemory(), func(t *quota.Tracking) { *t = quota.Tracking{} }}
+	}
 	wrong := map[string]string{}
 	for seed := range uint64(10) {
-		maps.Copy(wrong, truthSchedule(t, seed, divided(func(testing.TB) regional.Store { return struct{ regional.Store }{regional.NewMemory()} })))
+		maps.Copy(wrong, truthSchedule(t, seed, divided(untracked)))
 	}
 	assert.Contains(t, wrong, "remaining")
 }
@@ -350,9 +354,9 @@ func TestTheTokensOfALeaseFindRoomThatHasMoved(t *testing.T) {
 
 		bucket := regional.Bucket{Policy: "p", Key: w.key(), Capacity: limit.Capacity, Refill: limit.Refill}
 		move := func(from, to string, tokens float64) {
-			_, err := w.any(from).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: regional.Withdraw, Amount: tokens})
+			_, err := w.any(from).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: parts.Withdraw, Amount: tokens})
 			require.NoError(w.t, err)
-			_, err = w.any(to).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: regional.Deposit, Amount: tokens})
+			_, err = w.any(to).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: parts.Deposit, Amount: tokens})
 			require.NoError(w.t, err)
 		}
 
@@ -396,13 +400,13 @@ func TestARefundIsWholeWhenBorrowedTokensOvertakeIt(t *testing.T) {
 				_, err := w.any(region).Transfer(w.t.Context(), regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: w.key(), Capacity: 30, Refill: 1e-4}, Op: op, Amount: tokens})
 				assert.NoError(t, err)
 			}
-			move("a", regional.Withdraw, 6)
-			move("a", regional.Report, 30-estimate)
+			move("a", parts.Withdraw, 6)
+			move("a", parts.Report, 30-estimate)
 			overtake = func() {
 				overtake = func() {}
-				move("b", regional.Withdraw, 2)
-				move("c", regional.Withdraw, 2)
-				move("a", regional.Deposit, 4)
+				move("b", parts.Withdraw, 2)
+				move("c", parts.Withdraw, 2)
+				move("a", parts.Deposit, 4)
 			}
 			require.NoError(t, w.any("a").Settle(w.t.Context(), theKey, -5))
 			time.Sleep(time.Second)

@@ -27,6 +27,8 @@ type View struct {
 	Regions []string
 	// Nodes by region.
 	Nodes map[string][]string
+	// AllNodes are those of all regions.
+	AllNodes []string
 	// URLs by node name.
 	URLs map[string]string
 }
@@ -37,6 +39,7 @@ func NewView(members []Member) *View {
 	for _, m := range members {
 		if m.Region != "" {
 			v.Nodes[m.Region] = append(v.Nodes[m.Region], m.Name)
+			v.AllNodes = append(v.AllNodes, m.Name)
 			v.URLs[m.Name] = m.URL
 		}
 	}

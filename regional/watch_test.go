@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -55,6 +56,8 @@ func TestDenialsAreLogged(t *testing.T) {
 
 // roomy is a store with room for everybody.
 type roomy struct{ regional.Store }
+
+func (roomy) Extras() extra.Store { return extra.Store{} }
 
 func (roomy) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
 	return slices.Repeat([][]quota.Result{{{OK: true}}}, len(groups)), nil

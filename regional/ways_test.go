@@ -35,6 +35,11 @@ func (c counting) Lend(ctx context.Context, l quota.Loan) (moved, left float64, 
 	return c.Store.Lend(ctx, l)
 }
 
+func (c counting) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	c.calls.Add(1)
+	return c.Store.LendTracked(ctx, l, tracking, tally)
+}
+
 // offer sends 5,000 checks a second of 200 clients for ten seconds to all nodes of
 // the regions, and returns how many pass.
 func (w *world) offer(t *testing.T, regions []string) (admitted int64) {
@@ -108,7 +113,7 @@ func TestChargesOfASpreadLimit(t *testing.T) {
 			w.check(t, regional.Request{Attributes: attributes{"k": strconv.Itoa(k)}})
 		}
 	})
-	assert.Equal(t, int64(300), calls.Load())
+	assert.Equal(t, int64(2*300), calls.Load(), "each region charges one sub-bucket, and its estimate")
 }
 
 // A limit that barely refills admits exactly its capacity, however it is spread.
@@ -140,3 +145,4 @@ type alone struct{ regional.Peers }
 
 func (alone) Regions() []string { return []string{"a"} }
 func (alone) Nodes() []string   { return []string{"a1"} }
+func (alone) Holders() []string { return []string{"a1"} }

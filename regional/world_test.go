@@ -29,14 +29,6 @@ type world struct {
 	homeDelay, homeDelayGrowth time.Duration
 	// distances replaces oneWay for pairs of regions such as "ab".
 	distances map[string]time.Duration
-	// basicReceipts says that a node of 0.3.0 runs.
-	basicReceipts bool
-	// noRoutine says that a node or a coordinator of 0.3.0 runs.
-	noRoutine atomic.Bool
-	// olderNeighbour says that a node of 0.5.0 runs in each region.
-	olderNeighbour atomic.Bool
-	// noStoredShares says that a node of 0.9.0 runs.
-	noStoredShares atomic.Bool
 	// registries holds the metrics by node.
 	registries map[string]*prometheus.Registry
 	// Calls between regions, and between the nodes of one.
@@ -45,12 +37,25 @@ type world struct {
 
 const nodesPerRegion = 2
 
-func newWorld(t *testing.T, regions int, seed uint64, store func(testing.TB) regional.Store) *world {
-	t.Helper()
-	return newWorldOf(t, regions, nodesPerRegion, seed, store)
+// option changes the configuration of each node.
+type option func(*regional.Config)
+
+func reportingTo(l regional.Ledger) option { return func(c *regional.Config) { c.Ledger = l } }
+
+// replaceable lets a test give a node other peers.
+type replaceable struct{ regional.Peers }
+
+func setPeers(l *regional.Limiter, p regional.Peers) {
+	own, _ := l.Peers.(*replaceable)
+	own.Peers = p
 }
 
-func newWorldOf(t *testing.T, regions, nodes int, seed uint64, store func(testing.TB) regional.Store) *world {
+func newWorld(t *testing.T, regions int, seed uint64, store func(testing.TB) regional.Store, options ...option) *world {
+	t.Helper()
+	return newWorldOf(t, regions, nodesPerRegion, seed, store, options...)
+}
+
+func newWorldOf(t *testing.T, regions, nodes int, seed uint64, store func(testing.TB) regional.Store, options ...option) *world {
 	t.Helper()
 	w := &world{nodes: map[string][]*regional.Limiter{}, oneWay: 50 * time.Millisecond, random: rand.New(rand.NewPCG(seed, 1))}
 	w.registries = map[string]*prometheus.Registry{}
@@ -61,15 +66,22 @@ func newWorldOf(t *testing.T, regions, nodes int, seed uint64, store func(testin
 		for n := range nodes {
 			name := region + string(rune('1'+n))
 			w.registries[name] = prometheus.NewRegistry()
-			w.nodes[region] = append(w.nodes[region], regional.New(regional.Config{
-				Region: region, Node: name, Store: s, Peers: peers{w, region},
-				Metrics: regional.NewMetrics(w.registries[name]),
-			}))
+			c := regional.Config{Region: region, Node: name, Store: s, Peers: &replaceable{peers{w, region}}, Metrics: regional.NewMetrics(w.registries[name])}
+			for _, set := range options {
+				set(&c)
+			}
+			w.nodes[region] = append(w.nodes[region], regional.New(c))
 		}
 	}
 
+	w.keepDivided(true)
 	w.leaseAfter(0) // or only tests with a heavy load would meet a lease
 	return w
+}
+
+// keepDivided says whether buckets stay divided. They do, unless a test is about learned homes.
+func (w *world) keepDivided(divided bool) {
+	w.each(func(l *regional.Limiter) { l.KeepDivided(divided) })
 }
 
 // leaseAfter sets how many quick checks of a leased limit take the exact path on each node.

@@ -110,7 +110,7 @@ func TestCertificatesAndSecretsRotateWithoutARestart(t *testing.T) {
 		answer, err := caller.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"k": strconv.Itoa(customer)}, Cost: new(int64(20))})
 		require.NoError(c, err)
 		assert.True(c, answer.GetAllowed(), answer)
-		code, _ := exchange(t.Context(), oldSecret, http.MethodPost, a.url+weirv1connect.PeerServiceGiveProcedure, nil)
+		code, _ := exchange(t.Context(), oldSecret, http.MethodPost, a.url+weirv1connect.PeerServiceBorrowProcedure, nil)
 		assert.Equal(c, http.StatusUnauthorized, code)
 		oldClient.CloseIdleConnections()
 		code, _ = exchange(t.Context(), oldClient, http.MethodGet, a.url+"/livez", nil)

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/doctor"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -61,7 +60,7 @@ func TestBackupsOfALoneRedisAreReported(t *testing.T) {
 		server := testenv.Redis(t, "repl-backlog-ttl "+ttl)
 		store := lua.New(lua.Options{Addrs: []string{server.Addr}}, nil)
 		t.Cleanup(func() { assert.NoError(t, store.Close()) })
-		lives := extra.Of(store).Lives
+		lives := store.Extras().Lives
 		var polled report.Lives
 		check := doctor.ChangingLives(func(context.Context) report.Lives { return polled })
 		poll := func() string {

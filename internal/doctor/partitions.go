@@ -89,7 +89,7 @@ func (p *Partitions) Sent(region string) (done func(error)) {
 	return func(err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if err == nil || errors.Is(err, errors.ErrUnsupported) { // an old node has answered
+		if err == nil {
 			*l = link{trouble: l.trouble}
 		} else {
 			l.failure = err

@@ -119,7 +119,6 @@ func TestARestartOrDeployIsNoPartition(t *testing.T) {
 		},
 		"nodes are killed one by one": {fails: every(20, 2), with: errRefused},
 		"a deploy every few minutes":  {fails: every(150, 30), with: errLeft},
-		"nodes without heartbeats":    {fails: always, with: errors.ErrUnsupported},
 		"no limit is shared": {
 			fails: always, with: errLeft,
 			policies: "policies: [{id: p, key: k, limit: 5/min, scope: regional, onStoreFailure: closed}]",

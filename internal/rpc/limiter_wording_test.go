@@ -18,7 +18,6 @@ import (
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -33,9 +32,7 @@ func nodeWith(t *testing.T, store regional.Store, document string, customers ...
 	for _, c := range customers {
 		table.Put(directory.Record{ID: c.ID, Customer: c})
 	}
-	view := regional.NewView([]regional.Member{{Name: "a", Region: "a", Features: wire.Features()}})
-	peers := peer.NewClient("a", func() *regional.View { return view }, nil)
-	l := regional.New(regional.Config{Region: "a", Node: "a", Store: store, Peers: peers, Customers: table})
+	l := regional.New(regional.Config{Region: "a", Node: "a", Store: store, Peers: peer.Alone("a", "a"), Customers: table})
 	t.Cleanup(l.Close)
 	l.SetPolicies(quota.NewIndex(quota.Set{Policies: policies}, nil))
 	return rpc.Limiter{Limiter: l}

@@ -1337,61 +1337,6 @@ func (x *BorrowResponse) GetExhausted() bool {
 	return false
 }
 
-// LendResponse is the result of a loan.
-type LendResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Moved tokens.
-	Moved float64 `protobuf:"fixed64,1,opt,name=moved,proto3" json:"moved,omitempty"`
-	// Left in the region's part.
-	Left          float64 `protobuf:"fixed64,2,opt,name=left,proto3" json:"left,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LendResponse) Reset() {
-	*x = LendResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[19]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LendResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LendResponse) ProtoMessage() {}
-
-func (x *LendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[19]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LendResponse.ProtoReflect.Descriptor instead.
-func (*LendResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *LendResponse) GetMoved() float64 {
-	if x != nil {
-		return x.Moved
-	}
-	return 0
-}
-
-func (x *LendResponse) GetLeft() float64 {
-	if x != nil {
-		return x.Left
-	}
-	return 0
-}
-
 // Entry is quota.Entry.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1417,7 +1362,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1374,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1387,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Entry) GetKey() string {
@@ -1512,7 +1457,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1469,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1482,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TakeRequest) GetEntries() []*Entry {
@@ -1558,7 +1503,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1515,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1528,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TakeResponse) GetResults() []*TakeResult {
@@ -1610,7 +1555,7 @@ type TakeResult struct {
 
 func (x *TakeResult) Reset() {
 	*x = TakeResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1567,7 @@ func (x *TakeResult) String() string {
 func (*TakeResult) ProtoMessage() {}
 
 func (x *TakeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1580,7 @@ func (x *TakeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResult.ProtoReflect.Descriptor instead.
 func (*TakeResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TakeResult) GetOk() bool {
@@ -1677,7 +1622,7 @@ type GiveRequest struct {
 
 func (x *GiveRequest) Reset() {
 	*x = GiveRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1634,7 @@ func (x *GiveRequest) String() string {
 func (*GiveRequest) ProtoMessage() {}
 
 func (x *GiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1647,7 @@ func (x *GiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRequest.ProtoReflect.Descriptor instead.
 func (*GiveRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GiveRequest) GetEntries() []*Entry {
@@ -1721,7 +1666,7 @@ type GiveResponse struct {
 
 func (x *GiveResponse) Reset() {
 	*x = GiveResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1678,7 @@ func (x *GiveResponse) String() string {
 func (*GiveResponse) ProtoMessage() {}
 
 func (x *GiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1691,7 @@ func (x *GiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveResponse.ProtoReflect.Descriptor instead.
 func (*GiveResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 // BatchRequest holds up to 1000 calls.
@@ -1760,7 +1705,7 @@ type BatchRequest struct {
 
 func (x *BatchRequest) Reset() {
 	*x = BatchRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1717,7 @@ func (x *BatchRequest) String() string {
 func (*BatchRequest) ProtoMessage() {}
 
 func (x *BatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1730,7 @@ func (x *BatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
 func (*BatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BatchRequest) GetCalls() []*RegionCall {
@@ -1806,7 +1751,7 @@ type BatchResponse struct {
 
 func (x *BatchResponse) Reset() {
 	*x = BatchResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1763,7 @@ func (x *BatchResponse) String() string {
 func (*BatchResponse) ProtoMessage() {}
 
 func (x *BatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1776,7 @@ func (x *BatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
 func (*BatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BatchResponse) GetResults() []*RegionResult {
@@ -1860,7 +1805,7 @@ type RegionCall struct {
 
 func (x *RegionCall) Reset() {
 	*x = RegionCall{}
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +1817,7 @@ func (x *RegionCall) String() string {
 func (*RegionCall) ProtoMessage() {}
 
 func (x *RegionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +1830,7 @@ func (x *RegionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
 func (*RegionCall) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RegionCall) GetCall() isRegionCall_Call {
@@ -2031,7 +1976,7 @@ type RegionResult struct {
 
 func (x *RegionResult) Reset() {
 	*x = RegionResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +1988,7 @@ func (x *RegionResult) String() string {
 func (*RegionResult) ProtoMessage() {}
 
 func (x *RegionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2001,7 @@ func (x *RegionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
 func (*RegionResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RegionResult) GetResult() isRegionResult_Result {
@@ -2213,7 +2158,7 @@ type CallFailure struct {
 
 func (x *CallFailure) Reset() {
 	*x = CallFailure{}
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2170,7 @@ func (x *CallFailure) String() string {
 func (*CallFailure) ProtoMessage() {}
 
 func (x *CallFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2183,7 @@ func (x *CallFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
 func (*CallFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CallFailure) GetMessage() string {
@@ -2289,7 +2234,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2246,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2259,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Transfer) GetPolicy() string {
@@ -2391,7 +2336,7 @@ type Level struct {
 	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
 	// Unreported is what the region has spent and not yet reported.
 	Unreported float64 `protobuf:"fixed64,4,opt,name=unreported,proto3" json:"unreported,omitempty"`
-	// Estimate of the tokens in all regions, if the part has one. Older nodes omit it.
+	// Estimate of the tokens in all regions, if the part has one.
 	Estimate      *float64 `protobuf:"fixed64,5,opt,name=estimate,proto3,oneof" json:"estimate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2399,7 +2344,7 @@ type Level struct {
 
 func (x *Level) Reset() {
 	*x = Level{}
-	mi := &file_weir_v1_node_proto_msgTypes[32]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2356,7 @@ func (x *Level) String() string {
 func (*Level) ProtoMessage() {}
 
 func (x *Level) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[32]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2369,7 @@ func (x *Level) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Level.ProtoReflect.Descriptor instead.
 func (*Level) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{32}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Level) GetMoved() float64 {
@@ -2477,7 +2422,7 @@ type QuotaRequest struct {
 
 func (x *QuotaRequest) Reset() {
 	*x = QuotaRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[33]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2434,7 @@ func (x *QuotaRequest) String() string {
 func (*QuotaRequest) ProtoMessage() {}
 
 func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[33]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2447,7 @@ func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
 func (*QuotaRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{33}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QuotaRequest) GetAccount() *QuotaUsage {
@@ -2541,7 +2486,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[34]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2498,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[34]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2511,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{34}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -2603,7 +2548,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[35]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2560,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[35]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2573,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{35}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -2654,7 +2599,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[36]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +2611,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[36]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +2624,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{36}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{35}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
@@ -2796,10 +2741,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\x12!\n" +
 	"\texhausted\x18\x04 \x01(\bH\x00R\texhausted\x88\x01\x01B\f\n" +
 	"\n" +
-	"_exhausted\"8\n" +
-	"\fLendResponse\x12\x14\n" +
-	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
-	"\x04left\x18\x02 \x01(\x01R\x04left\"\xd6\x01\n" +
+	"_exhausted\"\xd6\x01\n" +
 	"\x05Entry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
@@ -2904,12 +2846,9 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05Probe\x12\x15.weir.v1.ProbeRequest\x1a\x16.weir.v1.ProbeResponse\x12N\n" +
 	"\rAwaitDraining\x12\x1d.weir.v1.AwaitDrainingRequest\x1a\x1e.weir.v1.AwaitDrainingResponse\x12E\n" +
 	"\n" +
-	"FlushUsage\x12\x1a.weir.v1.FlushUsageRequest\x1a\x1b.weir.v1.FlushUsageResponse2\xd7\x01\n" +
+	"FlushUsage\x12\x1a.weir.v1.FlushUsageRequest\x1a\x1b.weir.v1.FlushUsageResponse2?\n" +
 	"\vPeerService\x120\n" +
-	"\x06Borrow\x12\r.weir.v1.Loan\x1a\x17.weir.v1.BorrowResponse\x12,\n" +
-	"\x04Lend\x12\r.weir.v1.Loan\x1a\x15.weir.v1.LendResponse\x123\n" +
-	"\x04Take\x12\x14.weir.v1.TakeRequest\x1a\x15.weir.v1.TakeResponse\x123\n" +
-	"\x04Give\x12\x14.weir.v1.GiveRequest\x1a\x15.weir.v1.GiveResponse2G\n" +
+	"\x06Borrow\x12\r.weir.v1.Loan\x1a\x17.weir.v1.BorrowResponse2G\n" +
 	"\rRegionService\x126\n" +
 	"\x05Batch\x12\x15.weir.v1.BatchRequest\x1a\x16.weir.v1.BatchResponse2\x81\x01\n" +
 	"\x10NeighbourService\x122\n" +
@@ -2929,7 +2868,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
@@ -2951,109 +2890,102 @@ var file_weir_v1_node_proto_goTypes = []any{
 	(*FlushUsageResponse)(nil),    // 17: weir.v1.FlushUsageResponse
 	(*Loan)(nil),                  // 18: weir.v1.Loan
 	(*BorrowResponse)(nil),        // 19: weir.v1.BorrowResponse
-	(*LendResponse)(nil),          // 20: weir.v1.LendResponse
-	(*Entry)(nil),                 // 21: weir.v1.Entry
-	(*TakeRequest)(nil),           // 22: weir.v1.TakeRequest
-	(*TakeResponse)(nil),          // 23: weir.v1.TakeResponse
-	(*TakeResult)(nil),            // 24: weir.v1.TakeResult
-	(*GiveRequest)(nil),           // 25: weir.v1.GiveRequest
-	(*GiveResponse)(nil),          // 26: weir.v1.GiveResponse
-	(*BatchRequest)(nil),          // 27: weir.v1.BatchRequest
-	(*BatchResponse)(nil),         // 28: weir.v1.BatchResponse
-	(*RegionCall)(nil),            // 29: weir.v1.RegionCall
-	(*RegionResult)(nil),          // 30: weir.v1.RegionResult
-	(*CallFailure)(nil),           // 31: weir.v1.CallFailure
-	(*Transfer)(nil),              // 32: weir.v1.Transfer
-	(*Level)(nil),                 // 33: weir.v1.Level
-	(*QuotaRequest)(nil),          // 34: weir.v1.QuotaRequest
-	(*QuotaDecision)(nil),         // 35: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),         // 36: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 37: weir.v1.ForgetResponse
-	nil,                           // 38: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 39: weir.v1.FollowResponse.GenerationsEntry
-	nil,                           // 40: weir.v1.DirectoryRecord.AttributesEntry
-	nil,                           // 41: weir.v1.DirectoryRecord.PendingEntry
-	nil,                           // 42: weir.v1.DirectoryRecord.CapsEntry
-	nil,                           // 43: weir.v1.RegionStates.StatesEntry
-	nil,                           // 44: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 46: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 47: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 48: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 49: weir.v1.QuotaCorrected
-	(*PendingChange)(nil),         // 50: weir.v1.PendingChange
+	(*Entry)(nil),                 // 20: weir.v1.Entry
+	(*TakeRequest)(nil),           // 21: weir.v1.TakeRequest
+	(*TakeResponse)(nil),          // 22: weir.v1.TakeResponse
+	(*TakeResult)(nil),            // 23: weir.v1.TakeResult
+	(*GiveRequest)(nil),           // 24: weir.v1.GiveRequest
+	(*GiveResponse)(nil),          // 25: weir.v1.GiveResponse
+	(*BatchRequest)(nil),          // 26: weir.v1.BatchRequest
+	(*BatchResponse)(nil),         // 27: weir.v1.BatchResponse
+	(*RegionCall)(nil),            // 28: weir.v1.RegionCall
+	(*RegionResult)(nil),          // 29: weir.v1.RegionResult
+	(*CallFailure)(nil),           // 30: weir.v1.CallFailure
+	(*Transfer)(nil),              // 31: weir.v1.Transfer
+	(*Level)(nil),                 // 32: weir.v1.Level
+	(*QuotaRequest)(nil),          // 33: weir.v1.QuotaRequest
+	(*QuotaDecision)(nil),         // 34: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 35: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 36: weir.v1.ForgetResponse
+	nil,                           // 37: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 38: weir.v1.FollowResponse.GenerationsEntry
+	nil,                           // 39: weir.v1.DirectoryRecord.AttributesEntry
+	nil,                           // 40: weir.v1.DirectoryRecord.PendingEntry
+	nil,                           // 41: weir.v1.DirectoryRecord.CapsEntry
+	nil,                           // 42: weir.v1.RegionStates.StatesEntry
+	nil,                           // 43: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 45: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 46: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 47: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 48: weir.v1.QuotaCorrected
+	(*PendingChange)(nil),         // 49: weir.v1.PendingChange
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
 	5,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
-	45, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
-	45, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
-	38, // 4: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	44, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
+	44, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	37, // 4: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
 	9,  // 5: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
 	2,  // 6: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
 	6,  // 7: weir.v1.FollowResponse.directory:type_name -> weir.v1.DirectoryUpdate
-	39, // 8: weir.v1.FollowResponse.generations:type_name -> weir.v1.FollowResponse.GenerationsEntry
+	38, // 8: weir.v1.FollowResponse.generations:type_name -> weir.v1.FollowResponse.GenerationsEntry
 	4,  // 9: weir.v1.FollowResponse.trail:type_name -> weir.v1.TrailStep
 	2,  // 10: weir.v1.TrailStep.position:type_name -> weir.v1.HistoryPosition
 	2,  // 11: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
 	7,  // 12: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
 	5,  // 13: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
-	40, // 14: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
+	39, // 14: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
 	8,  // 15: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
-	41, // 16: weir.v1.DirectoryRecord.pending:type_name -> weir.v1.DirectoryRecord.PendingEntry
-	42, // 17: weir.v1.DirectoryRecord.caps:type_name -> weir.v1.DirectoryRecord.CapsEntry
-	45, // 18: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
-	43, // 19: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	44, // 20: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	21, // 21: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	24, // 22: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	21, // 23: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	29, // 24: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	30, // 25: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	22, // 26: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	25, // 27: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	32, // 28: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	21, // 29: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	46, // 30: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	34, // 31: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	47, // 32: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	23, // 33: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	26, // 34: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	33, // 35: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	48, // 36: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	35, // 37: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	31, // 38: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	49, // 39: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	40, // 16: weir.v1.DirectoryRecord.pending:type_name -> weir.v1.DirectoryRecord.PendingEntry
+	41, // 17: weir.v1.DirectoryRecord.caps:type_name -> weir.v1.DirectoryRecord.CapsEntry
+	44, // 18: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	42, // 19: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	43, // 20: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	20, // 21: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	23, // 22: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	20, // 23: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	28, // 24: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	29, // 25: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	21, // 26: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	24, // 27: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	31, // 28: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	20, // 29: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	45, // 30: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	33, // 31: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	46, // 32: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	22, // 33: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	25, // 34: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	32, // 35: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	47, // 36: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	34, // 37: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	30, // 38: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	48, // 39: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
 	0,  // 40: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	46, // 41: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	48, // 42: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	50, // 43: weir.v1.DirectoryRecord.PendingEntry.value:type_name -> weir.v1.PendingChange
+	45, // 41: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	47, // 42: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	49, // 43: weir.v1.DirectoryRecord.PendingEntry.value:type_name -> weir.v1.PendingChange
 	1,  // 44: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
 	10, // 45: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
 	12, // 46: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
 	14, // 47: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
 	16, // 48: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
 	18, // 49: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	18, // 50: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	22, // 51: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	25, // 52: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	27, // 53: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	32, // 54: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	36, // 55: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 56: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	11, // 57: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	13, // 58: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	15, // 59: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	17, // 60: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	19, // 61: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	20, // 62: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	23, // 63: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	26, // 64: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	28, // 65: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	33, // 66: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	37, // 67: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	56, // [56:68] is the sub-list for method output_type
-	44, // [44:56] is the sub-list for method input_type
+	26, // 50: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	31, // 51: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	35, // 52: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 53: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	11, // 54: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	13, // 55: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	15, // 56: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	17, // 57: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	19, // 58: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	27, // 59: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	32, // 60: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	36, // 61: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	53, // [53:62] is the sub-list for method output_type
+	44, // [44:53] is the sub-list for method input_type
 	44, // [44:44] is the sub-list for extension type_name
 	44, // [44:44] is the sub-list for extension extendee
 	0,  // [0:44] is the sub-list for field type_name
@@ -3067,7 +2999,7 @@ func file_weir_v1_node_proto_init() {
 	file_weir_v1_customer_proto_init()
 	file_weir_v1_record_proto_init()
 	file_weir_v1_node_proto_msgTypes[18].OneofWrappers = []any{}
-	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[27].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
 		(*RegionCall_Transfer)(nil),
@@ -3076,7 +3008,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_DecideQuota)(nil),
 		(*RegionCall_CorrectQuota)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[29].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
 		(*RegionResult_Give)(nil),
 		(*RegionResult_Level)(nil),
@@ -3086,14 +3018,14 @@ func file_weir_v1_node_proto_init() {
 		(*RegionResult_Failure)(nil),
 		(*RegionResult_Corrected)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[32].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   44,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

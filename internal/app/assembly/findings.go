@@ -12,7 +12,6 @@ import (
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/lua"
@@ -29,7 +28,7 @@ func (c *Config) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
 	w.AfterGrace(doctor.GossipUDP(g), doctor.MissingKeys(f.Limiter))
 	w.AtOnce(doctor.SharedAddresses(f.Limiter.Calls.SharedAddresses, f.Limiter.Index, c.TrustedProxies))
-	w.AtOnce(doctor.ChangingLives(extra.Of(store).Lives))
+	w.AtOnce(doctor.ChangingLives(store.Extras().Lives))
 	c.watchSharers(w, store, f, p.Secrets)
 	if c.Policies == "" {
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))

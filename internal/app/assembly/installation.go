@@ -5,7 +5,6 @@ import (
 
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/doctor"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/lua"
 )
@@ -15,7 +14,7 @@ func (c *Config) installation(ctx context.Context, before *follow.Snapshot, stor
 	if c.Policies != "" {
 		return &follow.Installation{}, nil
 	}
-	installation, err := follow.JoinInstallation(ctx, before.Installation, extra.Of(store).Claim)
+	installation, err := follow.JoinInstallation(ctx, before.Installation, store.Extras().Claim)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +24,7 @@ func (c *Config) installation(ctx context.Context, before *follow.Snapshot, stor
 
 // watchSharers looks for another environment on the node's Redis. The grace outlasts the mark of a secret or a file that was replaced.
 func (c *Config) watchSharers(w *doctor.Watch, store *lua.Store, f *follow.Follower, secrets *credentials.Secrets) {
-	marks := extra.Of(store)
+	marks := store.Extras()
 	if c.Policies != "" {
 		w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromFiles(f.Limiter.Index, secrets.All), f.Limiter.Index))
 		return

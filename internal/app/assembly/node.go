@@ -25,7 +25,6 @@ import (
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
@@ -169,7 +168,7 @@ func (n *Node) Start(ctx, signal context.Context, group *errgroup.Group, traced 
 	group.Go(watchRegions(ctx, n.limiter, n.metrics))
 	group.Go(func() error { n.gate.run(ctx, c.Logger); return nil })
 	group.Go(func() error { n.watch.Run(ctx); return nil })
-	group.Go(func() error { extra.Of(n.store).Health.Watch(ctx); return nil })
+	group.Go(func() error { n.store.Extras().Health.Watch(ctx); return nil })
 	group.Go(func() error { defer stop(); return n.gossip.Run(ctx) })
 
 	logs.To(c.Logger).Info("limiter node is up", "region", c.Region, "name", c.Name, "address", n.listener.Addr(), "advertise", c.Advertise, "gossip", n.gossip.Addr())

@@ -13,7 +13,6 @@ import (
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 )
@@ -56,7 +55,7 @@ func (l *Loaded) regionOfRedis(ctx context.Context) (string, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, max(time.Second, l.store.Deadline))
 	defer cancel()
-	return extra.Of(store).MarkedRegion(ctx)
+	return store.Extras().MarkedRegion(ctx)
 }
 
 // knownRegions returns the first answer of a coordinator, or else the list in the snapshot.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/peer"
@@ -26,7 +25,7 @@ func (n *Node) route(names weirv1connect.NameServiceHandler, client *http.Client
 	serveCluster(n.mux, n.Service, n.follower)
 	n.mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
 		Node: n.Service, Started: time.Now(), Secrets: n.protection.Secrets, PingRedis: n.store.Ping, View: n.gossip.View,
-		Client: client, Findings: n.watch.Findings, Shards: extra.Of(n.store).Health.Shards,
+		Client: client, Findings: n.watch.Findings, Shards: n.store.Extras().Health.Shards,
 	}, serve.Options()))
 	checks := n.config.NewDoctor(n.protection, n.gossip, n.doctorTransport, listeners...)
 	n.mux.Handle(n.config.doctorRoute(checks, n.watch, n.store, n.limiter))

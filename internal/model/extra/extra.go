@@ -1,8 +1,4 @@
-// Package extra lists what the store of package lua and the limiter offer to Weir's own nodes, beyond the released interfaces.
-//
-// A new method on an exported interface such as regional.Store would break every program that implements it. New
-// capabilities are therefore further interfaces, which the caller detects. A wrapper around a store must forward them,
-// or the limiter skips quota policies and reports that in weir_policies_skipped.
+// Package extra lists what Redis offers beyond a store in memory, and what a limiter offers to the node around it.
 package extra
 
 import (
@@ -20,7 +16,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Store holds the further interfaces of a store.
+// Store holds the abilities that only the store of package lua has. In memory, all are nil.
 type Store struct {
 	Homes   home.Store
 	Reports report.Store
@@ -65,20 +61,8 @@ type Outage struct {
 	Err error
 }
 
-// Provider is a store that has further interfaces.
-type Provider interface{ Extras() Store }
-
-// Of returns the further interfaces of a store. They are nil unless it is a Provider.
-func Of(store any) Store {
-	if s, ok := store.(Provider); ok {
-		return s.Extras()
-	}
-	return Store{}
-}
-
-// Calls are what a limiter further offers to its own node and to others. Transfer and Level are the types of package regional, which imports this one.
-type Calls[Transfer, Level any] struct {
-	Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
+// Calls are what a limiter further offers to its own node and to others.
+type Calls struct {
 	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
 	Charge     func([]outage.Charge)
 	Holder     outage.Holder

@@ -57,7 +57,7 @@ type Check struct {
 type Visit struct {
 	Terms
 	Message
-	// Loan, Tracking and Tally are as in regional.TrackingStore, with the numbers of the region's part.
+	// Loan, Tracking and Tally are as in regional.Store.LendTracked, with the numbers of the region's part.
 	Loan     quota.Loan
 	Tracking quota.Tracking
 	Tally    quota.Tally

@@ -26,7 +26,7 @@ type Receipt struct {
 	// Uncharged holds Digest of the id of each shadow policy that would have denied the check, and took nothing.
 	// It also holds Digest of the key of each usage record for which the node had no room.
 	Uncharged []uint32
-	// Basic is the form that 0.3.0 reads and writes. It lacks Key, and the Policies of its entries.
+	// Basic is set by Parse for an earlier form, which lacks Key and the Policies of its entries. String ignores it.
 	Basic bool
 }
 
@@ -67,11 +67,7 @@ func (r Receipt) String() string {
 	var space [128]byte
 	b := binary.AppendVarint(append(space[:0], version), r.At.UnixMicro())
 	b = appendText(appendText(b, r.Customer), joinRegion(r.Region, r.Uncharged))
-	if r.Basic {
-		b[0] = basicVersion
-	} else {
-		b = binary.LittleEndian.AppendUint32(b, r.Key)
-	}
+	b = binary.LittleEndian.AppendUint32(b, r.Key)
 	for i := range r.Entries {
 		e := &r.Entries[i]
 		flags := byte(e.Cost) << costShift
@@ -82,11 +78,8 @@ func (r Receipt) String() string {
 			flags |= flagPending
 		}
 		b = binary.LittleEndian.AppendUint32(append(b, flags), e.Customer)
-		for _, text := range [...]string{e.Meter, e.Region, e.OverflowMeter} {
+		for _, text := range [...]string{e.Meter, e.Region, e.OverflowMeter, strings.Join(e.Policies, ",")} {
 			b = appendText(b, text)
-		}
-		if !r.Basic {
-			b = appendText(b, strings.Join(e.Policies, ","))
 		}
 	}
 	b = binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b)))

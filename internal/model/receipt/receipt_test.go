@@ -26,7 +26,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		sealed := binary.LittleEndian.AppendUint32(slices.Clip(body), uint32(xxhash.Sum64(body)))
-		if r, err := Parse(base64.RawURLEncoding.EncodeToString(sealed)); err == nil {
+		if r, err := Parse(base64.RawURLEncoding.EncodeToString(sealed)); err == nil && !r.Basic {
 			again, err := Parse(r.String())
 			require.NoError(t, err)
 			assert.Equal(t, r, again)

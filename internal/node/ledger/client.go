@@ -15,7 +15,6 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/failover"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -46,14 +45,6 @@ type Client struct {
 	// leaveBy is when Leave stops retrying.
 	leaveBy time.Time
 }
-
-var (
-	_ optional.BacklogLedger    = (*Client)(nil)
-	_ optional.CorrectionLedger = (*Client)(nil)
-	_ optional.ScanAdviser      = (*Client)(nil)
-	_ optional.HeldUsage        = (*Client)(nil)
-	_ optional.HeldCorrections  = (*Client)(nil)
-)
 
 // NewClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
 func NewClient(client *http.Client, coordinators []string) *Client {

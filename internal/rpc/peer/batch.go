@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
@@ -32,17 +30,6 @@ type laneID struct {
 // regionLane carries the calls of RegionService.
 type regionLane = lane[*weirv1.RegionCall, *weirv1.RegionResult]
 
-// errOldNode fails a batch for a node without RegionService.
-var errOldNode = fmt.Errorf("%w: the node is too old for this call; upgrade it (%w)", quota.ErrUnavailable, quota.ErrNotApplied)
-
-// unsupportedIfOld makes the limiter fall back as it does for Peers that lack the call.
-func unsupportedIfOld(err error) error {
-	if errors.Is(err, errOldNode) {
-		return errors.ErrUnsupported
-	}
-	return err
-}
-
 // call sends one call with the next batch of a lane, and waits for its result.
 func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
 	p.mu.Lock()
@@ -63,15 +50,9 @@ func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (
 
 func (p *Client) sendBatch(ctx context.Context, region string, calls []*weirv1.RegionCall) (results []*weirv1.RegionResult, err error) {
 	err = p.anyNode(region, func(n *peerNode) error {
-		if !n.legacy.Load() {
-			m, err := n.region.Batch(ctx, &weirv1.BatchRequest{Calls: calls})
-			results = m.GetResults()
-			if connect.CodeOf(err) != connect.CodeUnimplemented {
-				return err
-			}
-		}
-		n.probe() // notices an upgrade
-		return errOldNode
+		m, err := n.region.Batch(ctx, &weirv1.BatchRequest{Calls: calls})
+		results = m.GetResults()
+		return err
 	})
 	return results, err
 }

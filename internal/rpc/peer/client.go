@@ -3,22 +3,19 @@ package peer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/trace"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-// Client calls other nodes. It implements regional.Peers and its optional interfaces.
+// Client calls other nodes. It implements regional.Peers.
 type Client struct {
 	region string
 	view   func() *regional.View
@@ -30,25 +27,9 @@ type Client struct {
 	nodes      map[string]*peerNode // by URL
 	lanes      map[laneID]*regionLane
 	visitLanes map[string]*visitLane // by region
-
-	support atomic.Pointer[support]
 }
 
-var (
-	_ regional.RegionPeers     = (*Client)(nil)
-	_ regional.NeighbourPeers  = (*Client)(nil)
-	_ regional.CorrectionPeers = (*Client)(nil)
-	_ optional.BulkPeers       = (*Client)(nil)
-	_ optional.LivesPeers      = (*Client)(nil)
-	_ optional.ReceiptPeers    = (*Client)(nil)
-	_ optional.SharePeers      = (*Client)(nil)
-	_ optional.SlotPeers       = (*Client)(nil)
-	_ optional.HolderPeers     = (*Client)(nil)
-	_ optional.FallbackPeers   = (*Client)(nil)
-	_ outage.SumReader         = (*Client)(nil)
-
-	_ optional.HomePeers[regional.Transfer, regional.Level] = (*Client)(nil)
-)
+var _ outage.SumReader = (*Client)(nil)
 
 // Alone returns the client of a node that is the only member of its cluster.
 func Alone(region, node string) *Client {
@@ -81,6 +62,9 @@ func (p *Client) Regions() []string { return p.view().Regions }
 // Nodes of this region.
 func (p *Client) Nodes() []string { return p.view().Nodes[p.region] }
 
+// Holders lists the nodes of all regions. The caller must not change the list.
+func (p *Client) Holders() []string { return p.view().AllNodes }
+
 // Borrow hands a short check to a neighbour.
 func (p *Client) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
 	n := p.node(node)
@@ -89,10 +73,7 @@ func (p *Client) Borrow(ctx context.Context, node string, l quota.Loan) (regiona
 	}
 	defer n.watch().Stop()
 	m, err := n.peer.Borrow(ctx, toLoan(l))
-	return regional.Borrowed{
-		Granted: m.GetGranted(), Others: m.GetOthers(), Wait: millis(m.GetWaitMs()),
-		Exhausted: m.GetExhausted() || !m.GetGranted() && m.GetWaitMs() > 0 && m.Exhausted == nil, // older nodes send only the wait
-	}, err
+	return regional.Borrowed{Granted: m.GetGranted(), Others: m.GetOthers(), Wait: millis(m.GetWaitMs()), Exhausted: m.GetExhausted()}, err
 }
 
 // TransferLocal changes a neighbour's local part of a bucket.
@@ -111,36 +92,25 @@ func (p *Client) Forget(ctx context.Context, node string, n regional.Notice) err
 	return err
 }
 
-// Lend moves tokens out of another region's part or into it. A Limiter uses it for nodes without Transfer.
-func (p *Client) Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error) {
-	var m *weirv1.LendResponse
-	err = p.anyNode(region, func(n *peerNode) (err error) {
-		m, err = n.peer.Lend(ctx, toLoan(l))
-		return err
-	})
-	return m.GetMoved(), m.GetLeft(), err
-}
-
 // Transfer changes or reads another region's part of a bucket.
 func (p *Client) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	if t.From != "" {
+		return p.visit(ctx, region, t)
+	}
+
 	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Transfer{Transfer: toTransfer(t)}})
-	return fromLevel(r.GetLevel()), unsupportedIfOld(err)
+	return fromLevel(r.GetLevel()), err
 }
 
 // Take has a key's home region decide.
 func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
 	request := &weirv1.TakeRequest{Entries: toEntries(entries)}
 	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Take{Take: request}})
-	taken := r.GetTake()
-	if errors.Is(err, errOldNode) {
-		err = p.anyNode(region, func(n *peerNode) (err error) {
-			taken, err = n.peer.Take(ctx, request)
-			return err
-		})
-	}
 	if err != nil {
 		return nil, err
 	}
+
+	taken := r.GetTake()
 	if len(taken.GetResults()) != len(entries) {
 		return nil, errIncomplete
 	}
@@ -155,12 +125,6 @@ func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry)
 func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry) error {
 	request := &weirv1.GiveRequest{Entries: toEntries(entries)}
 	_, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Give{Give: request}})
-	if errors.Is(err, errOldNode) {
-		return p.anyNode(region, func(n *peerNode) error {
-			_, err := n.peer.Give(ctx, request)
-			return err
-		})
-	}
 	return err
 }
 
@@ -168,7 +132,7 @@ func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry)
 func (p *Client) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
 	entry := &weirv1.Entry{Key: key, WindowMs: window.Milliseconds()}
 	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_FreeNewest{FreeNewest: entry}})
-	return r.GetFreed(), unsupportedIfOld(err)
+	return r.GetFreed(), err
 }
 
 // SyncQuota merges a usage record into a region's copy and returns the result.
@@ -186,14 +150,8 @@ func (p *Client) DecideQuota(ctx context.Context, region string, q regional.Quot
 	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord(), &q.Account)}, err
 }
 
-// CorrectQuota applies a Settle or Refund to a region's copy of a record. It is
-// unsupported while that region has an older node, which might receive the call.
+// CorrectQuota applies a Settle or Refund to a region's copy of a record.
 func (p *Client) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
-	for _, m := range p.view().Members {
-		if m.Region == region && !wire.Supports(m.Features, "overflow") { // the call came with that policy feature
-			return quota.Corrected{}, errors.ErrUnsupported
-		}
-	}
 	kind := correctLane
 	if c.Units == 0 { // only looks for the markers
 		kind = updateLane

@@ -3,15 +3,10 @@ package peer
 import (
 	"cmp"
 	"context"
-	"errors"
-
-	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/regional"
 )
-
-var _ regional.HeartbeatPeers = (*Client)(nil)
 
 // Heartbeat asks a node of another region which regions it hears.
 func (p *Client) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {
@@ -20,9 +15,6 @@ func (p *Client) Heartbeat(ctx context.Context, region string, withShares bool) 
 		m, err = n.heartbeat.Heartbeat(ctx, &weirv1.HeartbeatRequest{WithShares: withShares})
 		return err
 	})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return regional.Heartbeat{}, errors.ErrUnsupported
-	}
 	if err = cmp.Or(err, validHeartbeat(m)); err != nil {
 		return regional.Heartbeat{}, err
 	}

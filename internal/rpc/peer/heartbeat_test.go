@@ -2,7 +2,6 @@ package peer_test
 
 import (
 	"context"
-	"errors"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
@@ -29,9 +29,6 @@ func TestHeartbeatsCarryShares(t *testing.T) {
 	view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: server.URL}})
 	client := peer.NewClient("a", func() *regional.View { return view }, server.Client().Transport)
 
-	_, err := client.Heartbeat(t.Context(), "b", true)
-	require.ErrorIs(t, err, errors.ErrUnsupported, "an older node")
-
 	mux.Handle(weirv1connect.NewHeartbeatServiceHandler(peer.Server{Limiter: limiter}, serve.Options()))
 	limiter.SetShares(map[string]float64{"p": 0.25})
 	for withShares, shares := range map[bool]map[string]float64{true: {"p": 0.25}, false: nil} {
@@ -41,7 +38,7 @@ func TestHeartbeatsCarryShares(t *testing.T) {
 	}
 
 	limiter.SetShares(map[string]float64{"p": math.NaN()})
-	_, err = client.Heartbeat(t.Context(), "b", true)
+	_, err := client.Heartbeat(t.Context(), "b", true)
 	require.ErrorIs(t, err, quota.ErrInvalid)
 }
 
@@ -76,7 +73,7 @@ func TestANodeGetsCallsOnlyOnceItIsConnected(t *testing.T) {
 			view.Store(regional.NewView([]regional.Member{b1, b2}))
 			for range 20 {
 				began := time.Now()
-				_, err := peers.Transfer(ctx, "b", regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read})
+				_, err := peers.Transfer(ctx, "b", regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Op(weirv1.TransferOp_TRANSFER_OP_READ)})
 				require.NoError(t, err)
 				assert.Equal(t, 100*time.Millisecond, time.Since(began))
 			}

@@ -16,20 +16,23 @@ import (
 
 type visitLane = lane[*internalv1.Visit, *internalv1.VisitResult]
 
-// Visit is Transfer for a bucket that can have a learned home.
-func (p *Client) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (regional.Level, home.Reply, error) {
+// visit is Transfer for a bucket that can have a learned home.
+func (p *Client) visit(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
 	r, err := p.visitLane(region).call(ctx, &internalv1.Visit{
-		Transfer: toTransfer(t), Step: internalv1.Step(m.Step), End: toEnd(m.End), ClaimId: m.Claim.ID, LifeMs: m.Claim.Tenure.Milliseconds(),
-		Strays: int64(m.Strays), StoreDownMs: m.StoreDown.Milliseconds(),
+		Transfer: toTransfer(t), Step: internalv1.Step(t.Step), End: toEnd(t.End), ClaimId: t.Claim.ID, LifeMs: t.Claim.Tenure.Milliseconds(),
+		Strays: int64(t.Strays), StoreDownMs: t.StoreDown.Milliseconds(),
 	})
 	if err = cmp.Or(err, validVisitResult(r)); err != nil {
-		return regional.Level{}, home.Reply{}, err
+		return regional.Level{}, err
 	}
-	return fromLevel(r.GetLevel()), home.Reply{
+
+	level := fromLevel(r.GetLevel())
+	level.Reply = home.Reply{
 		State: home.State{Role: home.Role(r.GetRole()), At: r.GetAt()}, End: fromEnd(r.GetEnd()),
 		Ended: r.GetEnded(), Agreed: r.GetAgreed(), Frozen: r.GetFrozen(), StoreDown: millis(r.GetStoreDownMs()),
 		FrozenShare: r.FrozenShare,
-	}, fromFailure(r.GetFailure())
+	}
+	return level, fromFailure(r.GetFailure())
 }
 
 func (p *Client) visitLane(region string) *visitLane {
@@ -72,10 +75,15 @@ func (p Server) visit(ctx context.Context, from string, v *internalv1.Visit, res
 	if err := validVisit(v); err != nil {
 		return err
 	}
-	level, reply, err := p.Limiter.Calls.Visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
+
+	t := fromTransfer(v.GetTransfer())
+	t.Message = home.Message{
 		From: from, Step: home.Step(v.GetStep()), End: fromEnd(v.GetEnd()), Claim: home.Claim{ID: v.GetClaimId(), Tenure: millis(v.GetLifeMs())},
 		Strays: int(v.GetStrays()), StoreDown: millis(v.GetStoreDownMs()),
-	})
+	}
+	level, err := p.Limiter.Transfer(ctx, t)
+
+	reply := level.Reply
 	result.StoreDownMs = reply.StoreDown.Milliseconds()
 	if err == nil {
 		result.Level, result.Role, result.At, result.End = toLevel(level), internalv1.Role(reply.Role), reply.At, toEnd(reply.End)

@@ -2,7 +2,6 @@ package peer_test
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,22 +20,14 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-func TestABucketFindsItsHomeOnceAllNodesKnowHomes(t *testing.T) {
+func TestABucketFindsItsHome(t *testing.T) {
 	policies, err := quota.Parse([]byte("policies: [{ id: p, key: [k], onStoreFailure: open, limit: 100/day }]"))
 	require.NoError(t, err)
 	simtime.Test(t, func(t *testing.T) {
-		var view atomic.Pointer[regional.View]
-		announce := func(featuresOfB string) {
-			view.Store(regional.NewView([]regional.Member{
-				{Name: "a1", Region: "a", URL: "http://a1", Features: wire.Features()},
-				{Name: "b1", Region: "b", URL: "http://b1", Features: featuresOfB},
-				{Name: "an older coordinator"},
-			}))
-		}
-		announce(wire.FeatureCustomers)
+		view := regional.NewView([]regional.Member{{Name: "a1", Region: "a", URL: "http://a1"}, {Name: "b1", Region: "b", URL: "http://b1"}})
 		n := &network{nodes: map[string]rpc.Limiter{}}
 		for _, region := range []string{"a", "b"} {
-			l := regional.New(regional.Config{Region: region, Node: region + "1", Store: simredis.Scripts(t), Peers: peer.NewClient(region, view.Load, link{n, region})})
+			l := regional.New(regional.Config{Region: region, Node: region + "1", Store: simredis.Scripts(t), Peers: peer.NewClient(region, func() *regional.View { return view }, link{n, region})})
 			t.Cleanup(l.Close)
 			l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
 			n.nodes[l.Node] = rpc.Limiter{Limiter: l}
@@ -53,9 +44,7 @@ func TestABucketFindsItsHomeOnceAllNodesKnowHomes(t *testing.T) {
 			check("a1", customer, 29, false)
 			return check("b1", customer, 1, true)
 		}
-		assert.Len(t, spendAndLook("divided").GetParts(), 2)
 
-		announce(wire.Features())
 		look := spendAndLook("acme")
 		require.Len(t, look.GetParts(), 1)
 		assert.Equal(t, []any{"a", true, int64(70)}, []any{look.GetParts()[0].GetRegion(), look.GetParts()[0].GetHome(), look.GetRemaining()})
@@ -83,7 +72,7 @@ func TestABucketFindsItsHomeOnceAllNodesKnowHomes(t *testing.T) {
 	})
 }
 
-// The caller corrects its tokens by these two fields, and takes a reply without them for an older node's.
+// The caller corrects its tokens by these two fields.
 func TestRepliesNameTheEstimateAndTheFrozenShare(t *testing.T) {
 	policies, err := quota.Parse([]byte("policies: [{ id: p, key: [k], onStoreFailure: local, limit: 60/day }]"))
 	require.NoError(t, err)
@@ -106,14 +95,14 @@ func TestRepliesNameTheEstimateAndTheFrozenShare(t *testing.T) {
 		defer time.Sleep(time.Minute)
 		bucket := regional.Bucket{Policy: "p", Key: "rl:{a}:p", Capacity: 60, Refill: 60. / 86400}
 
-		level, err := clients["a"].Transfer(t.Context(), "b", regional.Transfer{Bucket: bucket, Op: regional.Report, Amount: 20})
+		level, err := clients["a"].Transfer(t.Context(), "b", regional.Transfer{Bucket: bucket, Op: regional.Op(weirv1.TransferOp_TRANSFER_OP_REPORT), Amount: 20})
 		require.NoError(t, err)
 		assert.Equal(t, quota.Estimate{Known: true, Total: 40}, level.Estimate)
 
-		claim := home.Message{Step: home.Propose, Claim: home.Claim{ID: time.Now().UnixMicro(), Tenure: time.Hour}}
-		_, reply, err := clients["a"].Visit(t.Context(), "b", regional.Transfer{Bucket: bucket, Op: regional.Read}, claim)
+		claim := home.Message{From: "a", Step: home.Propose, Claim: home.Claim{ID: time.Now().UnixMicro(), Tenure: time.Hour}}
+		level, err = clients["a"].Transfer(t.Context(), "b", regional.Transfer{Bucket: bucket, Op: regional.Op(weirv1.TransferOp_TRANSFER_OP_READ), Message: claim})
 		require.NoError(t, err)
-		assert.Equal(t, new(0.3), reply.FrozenShare)
+		assert.Equal(t, new(0.3), level.FrozenShare)
 	})
 }
 

@@ -48,7 +48,6 @@ type peerNode struct {
 
 	silent atomic.Bool // a call is overdue, and no probe was answered since
 	warm   atomic.Bool // a probe was answered, so a connection is open
-	legacy atomic.Bool // the node has no RegionService
 	probed atomic.Pointer[time.Time]
 
 	keepAlive time.Duration
@@ -180,9 +179,7 @@ func (n *peerNode) probe() {
 		ctx, cancel := context.WithTimeout(context.Background(), probeEvery)
 		defer cancel()
 		_, err := n.region.Batch(ctx, &weirv1.BatchRequest{})
-		legacy := connect.CodeOf(err) == connect.CodeUnimplemented
-		n.legacy.Store(legacy)
-		n.warm.Store(err == nil || legacy)
-		n.silent.Store(err != nil && !legacy)
+		n.warm.Store(err == nil)
+		n.silent.Store(err != nil)
 	}()
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/peer"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -33,14 +32,16 @@ func (deadStore) Lend(context.Context, quota.Loan) (moved, left float64, err err
 	return 0, 0, quota.ErrNotApplied
 }
 
+func (deadStore) LendTracked(context.Context, quota.Loan, quota.Tracking, quota.Tally) (quota.Balance, error) {
+	return quota.Balance{}, quota.ErrNotApplied
+}
+
 func TestChargesWithoutRedisReachTheNeighbour(t *testing.T) {
 	for _, numbers := range []string{`limit: "1/min, burst 10"`, "algorithm: sliding-log, limit: 10/min", "algorithm: concurrency, limit: 10, lease: 1m"} {
 		policies, err := quota.Parse([]byte("- { id: p, key: k, onStoreFailure: local, " + numbers + " }"))
 		require.NoError(t, err)
-		inNetworkOf(t, func(string) regional.Store { return deadStore{} }, "", numbers, func(t *testing.T, n *network) {
-			view := regional.NewView([]regional.Member{
-				{Name: "a1", Region: "a", URL: "http://a1", Features: wire.Features()}, {Name: "a2", Region: "a", URL: "http://a2", Features: wire.Features()},
-			})
+		inNetworkOf(t, func(string) regional.Store { return deadStore{regional.NewMemory()} }, "", numbers, func(t *testing.T, n *network) {
+			n.view.Store(regional.NewView(n.view.Load().Members[:2])) // only region a
 			checks := 0
 			check := func(node string) regional.Verdict {
 				checks++
@@ -49,9 +50,8 @@ func TestChargesWithoutRedisReachTheNeighbour(t *testing.T) {
 				require.NoError(t, err)
 				return a.Verdicts[0]
 			}
-			for _, m := range view.Members {
-				l := n.nodes[m.Name].Limiter
-				l.Peers = peer.NewClient("a", func() *regional.View { return view }, link{n, "a"})
+			for _, node := range n.nodes {
+				l := node.Limiter
 				l.SetPolicies(quota.NewIndex(quota.Set{Revision: 2, Policies: policies}, nil))
 			}
 			for range 10 {
@@ -70,18 +70,6 @@ func TestChargesWithoutRedisReachTheNeighbour(t *testing.T) {
 			require.NoError(t, n.nodes["a2"].Limiter.Release(t.Context(), map[string]string{"k": "1"}, "1"))
 			assert.Equal(t, policies[0].Algorithm == quota.Concurrency, check("a1").Allowed)
 		})
-	}
-}
-
-func TestOnlyAnOlderNodeOfTheSameRegionKeepsEqualParts(t *testing.T) {
-	current := wire.Features()
-	released := current[:strings.LastIndex(current, ",")] + ",8" // 0.5.0
-	view := regional.NewView([]regional.Member{
-		{Region: "a", Features: current}, {Region: "b", Features: current}, {Region: "b", Features: released}, {Features: released},
-	})
-	for region, want := range map[string]bool{"a": true, "b": false} {
-		assert.Equal(t, want, peer.NewClient(region, func() *regional.View { return view }, nil).KeepWholeLimits(), region)
-		assert.Equal(t, want, peer.NewClient(region, func() *regional.View { return view }, nil).KeepWholeSlots(), region)
 	}
 }
 

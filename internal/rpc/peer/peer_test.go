@@ -33,9 +33,9 @@ import (
 // network carries HTTP between nodes in a synctest bubble, with 100 ms between regions.
 type network struct {
 	nodes    map[string]rpc.Limiter
+	view     atomic.Pointer[regional.View]
 	requests atomic.Int64
-	old      atomic.Bool // no node has RegionService
-	dead     string      // a node that accepts requests and never answers
+	dead     string // a node that accepts requests and never answers
 }
 
 type link struct {
@@ -49,15 +49,15 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, r.Context().Err()
 	}
 	if !strings.HasPrefix(r.URL.Host, l.region) {
-		l.requests.Add(1)
+		if r.URL.Path != internalv1connect.OutageServiceReadSumsProcedure { // with which nodes greet each other
+			l.requests.Add(1)
+		}
 		time.Sleep(50 * time.Millisecond)
 		defer time.Sleep(50 * time.Millisecond)
 	}
 	mux, server, w := http.NewServeMux(), peer.Server{Limiter: l.nodes[r.URL.Host].Limiter}, httptest.NewRecorder()
 	mux.Handle(weirv1connect.NewPeerServiceHandler(server, serve.Options()))
-	if !l.old.Load() {
-		mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
-	}
+	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
 	mux.Handle(internalv1connect.NewHomeServiceHandler(server, serve.Options()))
 	mux.Handle(internalv1connect.NewOutageServiceHandler(server, serve.Options()))
 	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
@@ -77,12 +77,13 @@ func inNetworkOf(t *testing.T, storeOf func(region string) regional.Store, dead,
 		for _, name := range []string{"a1", "a2", "b1", "b2"} {
 			members = append(members, regional.Member{Name: name, Region: name[:1], URL: "http://" + name})
 		}
-		view, n := regional.NewView(members), &network{nodes: map[string]rpc.Limiter{}, dead: dead}
+		n := &network{nodes: map[string]rpc.Limiter{}, dead: dead}
+		n.view.Store(regional.NewView(members))
 		stores := map[string]regional.Store{"a": storeOf("a"), "b": storeOf("b")}
 		for _, m := range members {
 			l := regional.New(regional.Config{
 				Region: m.Region, Node: m.Name, Store: stores[m.Region], Metrics: regional.NewMetrics(prometheus.NewRegistry()),
-				Peers: peer.NewClient(m.Region, func() *regional.View { return view }, link{n, m.Region}),
+				Peers: peer.NewClient(m.Region, n.view.Load, link{n, m.Region}),
 			})
 			t.Cleanup(l.Close)
 			l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
@@ -122,26 +123,6 @@ func TestTurnsCrossRegions(t *testing.T) {
 	})
 }
 
-func TestNodesOfTheFirstReleaseLendDecideAndReset(t *testing.T) {
-	for _, fields := range []string{"capacity: 10, refillPerDay: 1", "algorithm: sliding-log, limit: 10, window: 1h"} {
-		inNetwork(t, "", fields, func(t *testing.T, n *network) {
-			n.old.Store(true)
-			customer := map[string]string{"k": "1"}
-			for _, name := range []string{"a1", "b1", "a2"} {
-				for i := range 12 {
-					answer, err := n.nodes[name].Check(t.Context(), &weirv1.CheckRequest{Attributes: customer})
-					require.NoError(t, err)
-					assert.Equal(t, i < 10, answer.GetAllowed(), "%s: check %d on %s", fields, i, name)
-					time.Sleep(time.Second)
-				}
-				_, err := n.nodes[name].Reset(t.Context(), &weirv1.ResetRequest{Attributes: customer})
-				require.NoError(t, err)
-				time.Sleep(time.Second)
-			}
-		})
-	}
-}
-
 func TestMoreCallsThanOneBatchHolds(t *testing.T) {
 	inNetwork(t, "", "capacity: 20, refillPerSecond: 10", func(t *testing.T, n *network) {
 		view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: "http://b1"}})
@@ -162,7 +143,7 @@ func TestPatientCallsShareARequestAndDelayNoOther(t *testing.T) {
 	inNetwork(t, "", "capacity: 20, refillPerSecond: 10", func(t *testing.T, n *network) {
 		view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: "http://b1"}})
 		client := peer.NewClient("a", func() *regional.View { return view }, link{n, "a"})
-		read := regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read}
+		read := regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Op(weirv1.TransferOp_TRANSFER_OP_READ)}
 		began, patiences := time.Now(), []int{200, 200, 200, 200, 0, 200}
 		answered := make([]int64, len(patiences))
 		var calls sync.WaitGroup
@@ -223,7 +204,7 @@ func TestACallAfterAQuietTimeTakesOneRoundTrip(t *testing.T) {
 			for _, quiet := range []time.Duration{2 * time.Second, 10 * time.Minute} {
 				time.Sleep(quiet)
 				began := time.Now()
-				_, err := peers.Transfer(ctx, "b", regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read})
+				_, err := peers.Transfer(ctx, "b", regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Op(weirv1.TransferOp_TRANSFER_OP_READ)})
 				require.NoError(t, err)
 				assert.Equal(t, 100*time.Millisecond, time.Since(began))
 			}

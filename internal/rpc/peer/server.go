@@ -30,17 +30,8 @@ func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowRespo
 	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: &b.Exhausted}, nil
 }
 
-// Lend moves tokens between this region's part and another region.
-func (p Server) Lend(ctx context.Context, m *weirv1.Loan) (*weirv1.LendResponse, error) {
-	if err := validLoan(m); err != nil {
-		return nil, err
-	}
-	moved, left, err := p.Limiter.Lend(ctx, fromLoan(m))
-	return &weirv1.LendResponse{Moved: moved, Left: left}, err
-}
-
-// Take decides limits whose home is this region.
-func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeResponse, error) {
+// take decides limits whose home is this region.
+func (p Server) take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeResponse, error) {
 	if err := validTake(m.GetEntries()); err != nil {
 		return nil, err
 	}
@@ -52,8 +43,8 @@ func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeRe
 	return out, err
 }
 
-// Give gives back what Take took, or resets.
-func (p Server) Give(ctx context.Context, m *weirv1.GiveRequest) (*weirv1.GiveResponse, error) {
+// give gives back what take took, or resets.
+func (p Server) give(ctx context.Context, m *weirv1.GiveRequest) (*weirv1.GiveResponse, error) {
 	if err := validEntries(m.GetEntries()); err != nil {
 		return nil, err
 	}
@@ -109,10 +100,10 @@ func (p Server) runAll(ctx context.Context, calls []*weirv1.RegionCall) []*weirv
 func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
 	switch c := call.GetCall().(type) {
 	case *weirv1.RegionCall_Take:
-		m, err := p.Take(ctx, c.Take)
+		m, err := p.take(ctx, c.Take)
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Take{Take: m}}, err
 	case *weirv1.RegionCall_Give:
-		m, err := p.Give(ctx, c.Give)
+		m, err := p.give(ctx, c.Give)
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Give{Give: m}}, err
 	case *weirv1.RegionCall_Transfer:
 		if err := validTransfer(c.Transfer); err != nil {

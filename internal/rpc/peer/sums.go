@@ -39,7 +39,6 @@ func (p *Client) HeldSums(ctx context.Context, keys []string) (_ []outage.Sum, a
 }
 
 func (p *Client) sumsOfAny(ctx context.Context, nodes, keys []string) ([]outage.Sum, error) {
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !slices.Contains(p.Holders(), node) })
 	nodes = nodes[:min(len(nodes), sumWitnesses)]
 
 	sums := make([][]outage.Sum, len(nodes))
@@ -92,7 +91,7 @@ func fromSum(m *internalv1.Charge) outage.Sum {
 	u := m.GetUnapplied()
 	s := outage.Sum{Key: m.GetKey(), Node: u.GetNode(), Region: u.GetRegion(), Serial: u.GetSerial()}
 	s.Units = u.GetUnits()
-	s.Charged = max(u.GetCharged(), u.GetUnits()) // release 0.7.0 tells only the units
+	s.Charged = max(u.GetCharged(), u.GetUnits())
 	s.Overflowed = u.GetOverflowed()
 	s.PausesLeases = u.GetPausesLeases()
 

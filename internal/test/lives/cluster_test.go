@@ -30,7 +30,7 @@ type cluster struct {
 	receiver  *receiver
 	metrics   *regional.Metrics
 	unmatched interface{ Inc() } // the counter of unmatched corrections in metrics
-	newStore  func() store
+	newStore  func() regional.Store
 	denied    deniedChecks
 
 	regions     atomic.Pointer[map[string]*region]
@@ -60,7 +60,7 @@ type coordinator struct {
 	stop func()
 }
 
-func startCluster(newStore func() store) (*cluster, error) {
+func startCluster(newStore func() regional.Store) (*cluster, error) {
 	c := &cluster{newStore: newStore, rows: control.InMemory(), receiver: newReceiver(), metrics: regional.NewMetrics(nil)}
 	c.usageRows = &database{Memory: usage.NewMemory(), cluster: c}
 	c.denied.unclaimed = map[string]int{}
@@ -127,7 +127,7 @@ func nodeName(region string, i int) string { return fmt.Sprint(region, "-", i) }
 
 func (c *cluster) newNode(region string, i int, r *redis) *node {
 	n := &node{}
-	wires := link{c, region, n}
+	wires := link{cluster: c, region: region, node: n}
 	n.Limiter = regional.New(regional.Config{
 		Region: region, Node: nodeName(region, i), Store: connect(r, n), Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
 	})

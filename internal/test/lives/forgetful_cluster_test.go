@@ -203,7 +203,7 @@ func (c *forgetfulCluster) start(hosts ...*host) {
 		way.redis.extras = extra.Store{Reports: way.redis, Lives: way.lives}
 		way.Client = ledger.NewClient(&http.Client{Transport: way}, []string{"http://coordinator"})
 		way.KeepUsageBeside(h.snapshot, false)
-		n.Limiter = regional.New(regional.Config{Region: h.region, Node: nodeName(h.region, h.index), Store: scripts{way.redis, way}, Peers: link{&c.cluster, h.region, n}, Ledger: way})
+		n.Limiter = regional.New(regional.Config{Region: h.region, Node: nodeName(h.region, h.index), Store: scripts{way.redis, way}, Peers: link{cluster: &c.cluster, region: h.region, node: n}, Ledger: way})
 		n.SetPolicies(c.policies)
 		h.stopClaims = inBackground(func(ctx context.Context) {
 			way.Recover(ctx, ledger.Recovery{Region: n.Region, Node: n.Node, Store: way, ReportAll: n.ReportAllUsage, Announce: h.holding.Store})
@@ -307,7 +307,7 @@ func (l *ledgerLink) lives(ctx context.Context) report.Lives {
 	if l.redisIsSilent() {
 		return report.Lives{Silent: 1}
 	}
-	return extra.Of(l.redis.redis.store()).Lives(ctx)
+	return l.redis.redis.store().Extras().Lives(ctx)
 }
 
 func (l *ledgerLink) Checkpoints(ctx context.Context) ([]int64, error) {

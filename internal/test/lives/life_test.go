@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -63,7 +64,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 			},
 		}
 		var err error
-		l.cluster, err = startCluster(func() store { return newStore(t) })
+		l.cluster, err = startCluster(func() regional.Store { return newStore(t) })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,17 +28,11 @@ var errRefused = fmt.Errorf("connection refused: %w: %w", quota.ErrUnavailable, 
 
 // link stands in for the gossip and RPCs of one process. The coordinator's has no region and no node.
 type link struct {
+	report.NoSafeguards
 	cluster *cluster
 	region  string
 	node    *node
 }
-
-var (
-	_ regional.RegionPeers     = link{}
-	_ regional.CorrectionPeers = link{}
-	_ regional.RecordStore     = connection{}
-	_ regional.CorrectionStore = connection{}
-)
 
 func roundTrip[T any](ctx context.Context, l link, call func() (T, error)) (none T, err error) {
 	if l.node != nil && l.node.killed.Load() {
@@ -75,10 +69,6 @@ func (l link) Regions() []string {
 	return l.cluster.regionNames()
 }
 
-func (link) AllSupportLives() bool { return true }
-
-func (link) ReadFullReceipts() bool { return true }
-
 func (l link) Nodes() (names []string) {
 	for i := range nodesPerRegion {
 		names = append(names, nodeName(l.region, i))
@@ -103,8 +93,6 @@ func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Rec
 		return records, err
 	})
 }
-
-func (link) TellBacklog(func() report.Backlog) {}
 
 // Leave keeps what no coordinator takes, as a node's snapshot directory does.
 func (l link) Leave(ctx context.Context, usage []quota.Usage) bool {
@@ -172,17 +160,9 @@ func (l link) Borrow(ctx context.Context, name string, loan quota.Loan) (regiona
 	return regional.Borrowed{}, errRefused
 }
 
-func (link) Lend(context.Context, string, quota.Loan) (moved, left float64, err error) {
-	return 0, 0, errRefused // only nodes without Transfer need it
-}
-
 func (l link) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
 	return callRegion(ctx, l, region, func(n *regional.Limiter) (regional.Level, error) { return n.Transfer(ctx, t) })
 }
-
-func (link) KeepWholeLimits() bool { return true }
-
-func (link) KeepWholeSlots() bool { return true }
 
 // reach returns a running node, or nil.
 func (l link) reach(name string) *node {
@@ -202,8 +182,6 @@ func (l link) Charge(_ context.Context, name string, charges []outage.Charge) er
 	n.Calls.Charge(charges)
 	return nil
 }
-
-func (link) MayExpireUnused() bool { return true }
 
 func (l link) Holders() (names []string) {
 	for _, n := range l.cluster.nodes() {
@@ -233,45 +211,45 @@ func (unreachable) ReadSums(context.Context, []string) ([]outage.Sum, error) { r
 
 func (unreachable) Recall(context.Context, []string) ([]quota.Usage, error) { return nil, errRefused }
 
-func (link) KeepHomes() bool { return true }
+func (l link) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {
+	return callRegion(ctx, l, region, func(n *regional.Limiter) (regional.Heartbeat, error) { return n.Heartbeat(withShares), nil })
+}
 
-func (link) StoreShares() bool { return true }
+func (l link) TransferLocal(ctx context.Context, name string, t regional.Transfer) (regional.Level, error) {
+	n := l.reach(name)
+	if n == nil {
+		return regional.Level{}, errRefused
+	}
+	return n.TransferLocal(ctx, t), nil
+}
 
-func (link) AllowOverdrafts() bool { return true }
-
-func (l link) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (level regional.Level, reply home.Reply, err error) {
-	reply, err = callRegion(ctx, l, region, func(n *regional.Limiter) (reply home.Reply, err error) {
-		level, reply, err = n.Calls.Visit(ctx, t, m)
-		return reply, err
-	})
-	return level, reply, err
+func (l link) Forget(ctx context.Context, name string, notice regional.Notice) error {
+	n := l.reach(name)
+	if n == nil {
+		return errRefused
+	}
+	n.Forget(ctx, notice)
+	return nil
 }
 
 func (link) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {
 	return false, nil
 }
 
-// store is what the store in memory and the shipped scripts have in common.
-type store interface {
-	regional.Store
-	regional.RecordStore
-	regional.CorrectionStore
-}
-
 // backend returns an empty store.
-type backend func(*testing.T) store
+type backend func(*testing.T) regional.Store
 
-func inMemory(*testing.T) store    { return regional.NewMemory() }
-func onScripts(t *testing.T) store { return simredis.Scripts(t) }
+func inMemory(*testing.T) regional.Store    { return regional.NewMemory() }
+func onScripts(t *testing.T) regional.Store { return simredis.Scripts(t) }
 
 // redis is a region's store, which can stop and can lose its data.
 type redis struct {
-	data atomic.Pointer[store]
+	data atomic.Pointer[regional.Store]
 	down atomic.Bool
 }
 
-func (r *redis) replace(s store) { r.data.Store(&s) }
-func (r *redis) store() store    { return *r.data.Load() }
+func (r *redis) replace(s regional.Store) { r.data.Store(&s) }
+func (r *redis) store() regional.Store    { return *r.data.Load() }
 
 // connection is one node's way to its store.
 type connection struct {
@@ -291,7 +269,7 @@ func connect(r *redis, n *node) connection {
 }
 
 // batches is nil for the store in memory.
-func (c connection) batches() report.Store { return extra.Of(c.redis.store()).Reports }
+func (c connection) batches() report.Store { return c.redis.store().Extras().Reports }
 
 func (c connection) refused() bool { return c.redis.down.Load() || c.node.killed.Load() }
 
@@ -307,6 +285,20 @@ func (c connection) Lend(ctx context.Context, l quota.Loan) (moved, left float64
 		return 0, 0, errRefused
 	}
 	return c.redis.store().Lend(ctx, l)
+}
+
+func (c connection) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	if c.refused() {
+		return quota.Balance{}, errRefused
+	}
+	return c.redis.store().LendTracked(ctx, l, tracking, tally)
+}
+
+func (c connection) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
+	if c.refused() {
+		return false, errRefused
+	}
+	return c.redis.store().FreeNewest(ctx, key, window)
 }
 
 func (c connection) Give(ctx context.Context, key, member string) error {
@@ -369,14 +361,14 @@ func (h homes) Take(ctx context.Context, groups [][]quota.Entry, checks []*home.
 	if h.c.refused() {
 		return make([][]quota.Result, len(groups)), errRefused
 	}
-	return extra.Of(h.c.redis.store()).Homes.Take(ctx, groups, checks)
+	return h.c.redis.store().Extras().Homes.Take(ctx, groups, checks)
 }
 
 func (h homes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
 	if h.c.refused() {
 		return home.Outcome{}, errRefused
 	}
-	return extra.Of(h.c.redis.store()).Homes.Visit(ctx, v)
+	return h.c.redis.store().Extras().Homes.Visit(ctx, v)
 }
 
 func (homes) Down(context.Context, string) time.Duration { return 0 }

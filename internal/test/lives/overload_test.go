@@ -111,7 +111,7 @@ func TestASlowLedgerSetsThePace(t *testing.T) {
 			for i := range r.nodes {
 				n := &node{}
 				client := ledger.NewClient(&http.Client{Transport: handlerTransport{handler}}, []string{"http://coordinator"})
-				n.Limiter = regional.New(regional.Config{Region: name, Node: nodeName(name, i), Store: store, Peers: link{c, name, n}, Ledger: client})
+				n.Limiter = regional.New(regional.Config{Region: name, Node: nodeName(name, i), Store: store, Peers: link{cluster: c, region: name, node: n}, Ledger: client})
 				n.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
 				running.Go(func() { client.Recover(ctx, ledger.Recovery{Region: name, Node: n.Node, Store: noCheckpoints{}}) })
 				r.nodes[i].Store(n)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/policystore"
 )
@@ -60,7 +59,7 @@ func (l *life) loadPage(c call, policy string, usedUp bool) (passed bool) {
 
 func (p *player) fillAndOverdraw() {
 	policy, region, tenant := "borrowing", p.region(), pick(p.Rand, tenants...)
-	if extra.Of(p.cluster.region(region).redis.store()).Homes != nil { // only the scripts overdraw
+	if p.cluster.region(region).redis.store().Extras().Homes != nil { // only the scripts overdraw
 		policy = pick(p.Rand, "by-customer", "by-address")
 	}
 	for range 2 {

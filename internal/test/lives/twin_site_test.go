@@ -359,7 +359,7 @@ func (c podRedis) lives(ctx context.Context) report.Lives {
 	if c.refused() {
 		return report.Lives{Silent: 1}
 	}
-	return extra.Of(c.shared.store()).Lives(ctx)
+	return c.shared.store().Extras().Lives(ctx)
 }
 
 func (c podRedis) Checkpoints(ctx context.Context) ([]int64, error) {

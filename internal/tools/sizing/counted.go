@@ -48,12 +48,10 @@ type countedStore struct {
 	counted *counters
 }
 
-var _ extra.Provider = countedStore{}
-
 func (s countedStore) Extras() extra.Store { return s.extras }
 
 func newCountedStore(store *lua.Store, c *counters) countedStore {
-	extras := extra.Of(store)
+	extras := store.Extras()
 	return countedStore{store, extra.Store{Homes: countedHomes{extras.Homes, c}, Reports: countedReports{extras.Reports, c}, Lives: extras.Lives}, c}
 }
 

@@ -2,7 +2,6 @@ package adjust
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -82,9 +81,6 @@ func (a *Adjuster) correctMeter(ctx context.Context, m *Meter, r *Request) ([]Re
 
 	planned := a.planMeter(m, r)
 	first, err := a.Desk.Submit(ctx, planned)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return a.correctHere(ctx, m.Payer(), r)
-	}
 
 	results := []Result{resultOf(m.Quota, first)}
 	next := planned.Next(first.Corrected)
@@ -154,15 +150,4 @@ func (a *Adjuster) correctingRegion(m *Meter, c *quota.Correction) string {
 		return a.Self.Region
 	}
 	return cluster.Pick(a.Self.Active(), quota.Slot(c.Account.Key))
-}
-
-// correctHere corrects a quota in this region's store, with a separate marker. It serves stores,
-// peers and older nodes that cannot apply a correction and its marker in one step.
-func (a *Adjuster) correctHere(ctx context.Context, l *Limit, r *Request) ([]Result, error) {
-	result, err := a.once(ctx, l, r, "", func() (float64, error) {
-		c := quota.Correction{Account: l.Entry.Quota.Account, Units: r.extra(l.Policy)}
-		corrected, err := a.Corrector.CorrectWithoutMarker(ctx, c)
-		return float64(corrected.Applied), err
-	})
-	return []Result{result}, err
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/fallback"
@@ -60,17 +61,14 @@ func (a *Adjuster) correctStore(ctx context.Context, l *Limit, extra float64) (a
 	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(l.Policy))
 	defer cancel()
 
-	switch freed, err := a.Stores.FreeNewest(ctx, l.Region, l.Key, l.Window); {
-	case errors.Is(err, errors.ErrUnsupported): // an older node or store frees nothing
-		return 0, nil
-	case err != nil || !freed:
+	if freed, err := a.Stores.FreeNewest(ctx, l.Region, l.Key, l.Window); err != nil || !freed {
 		return 0, err
 	}
 	return -1, nil
 }
 
 func (a *Adjuster) correctMemory(ctx context.Context, l *Limit, extra float64) (applied float64) {
-	if a.Whole.Keeps(l.Policy) {
+	if outage.KeptWhole(l.Policy) {
 		return a.Whole.Correct(ctx, &l.Limit, extra)
 	}
 	return a.Local.Correct(fallback.PartEntry(a.Self, &l.Placed, &l.Entry), extra)

@@ -3,6 +3,7 @@ package adjust
 import (
 	"context"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -37,7 +38,7 @@ func (a *Adjuster) Release(ctx context.Context, l *Limit) error {
 	if !slotInMemory && l.HasFixedHome {
 		a.releaseInOtherRegions(ctx, l.Region, l.Entry)
 	}
-	if a.Whole.Keeps(l.Policy) {
+	if outage.KeptWhole(l.Policy) {
 		return nil
 	}
 	return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -30,14 +29,17 @@ const (
 	usualRoundTrip = 100 * time.Millisecond
 )
 
-// Heartbeat is regional.Heartbeat.
+// Heartbeat is a node's answer to another region that watches it.
 type Heartbeat struct {
-	Hears     []string
-	Shares    map[string]float64
+	// Hears lists the regions that answer the node's own heartbeats.
+	Hears []string
+	// Shares of its region by policy, if they were asked for. The caller must not change them.
+	Shares map[string]float64
+	// EvenShare is the region's share of every other policy.
 	EvenShare float64
 }
 
-// Ask sends a heartbeat to a node of a region. A node without the call answers errors.ErrUnsupported.
+// Ask sends a heartbeat to a node of a region.
 type Ask func(ctx context.Context, region string, withShares bool) (Heartbeat, error)
 
 // contacts holds what heartbeats have shown about the other active regions.
@@ -90,7 +92,7 @@ func (s *Self) Watch(ctx context.Context, ask Ask) {
 				switch {
 				case err == nil && withShares:
 					s.heard(region, sent, &h)
-				case err == nil, errors.Is(err, errors.ErrUnsupported):
+				case err == nil:
 					s.heard(region, sent, nil)
 				case ctx.Err() == nil:
 					s.refused(region)

@@ -19,7 +19,7 @@ func (l *Limits) Correct(ctx context.Context, limit *quota.Limit, extra float64)
 	}
 	if applied >= 0 {
 		l.Admitted(limit, applied)
-	} else if l.config.Peers.KeepWholeSlots() {
+	} else {
 		l.untold.Update(func(open map[string]untold) { // nor may it overtake this node's own message
 			if u, found := open[limit.Key]; found {
 				delete(open, limit.Key)

@@ -17,7 +17,7 @@
 // It also frees a slot in an equal part.
 //
 // Memory ignores learned homes. A limit with a fixed home in another region is kept here only if that home has failed; see cluster.HomeHealth.
-// All other local limits keep the equal parts, as does a region in which an older node runs.
+// All other local limits keep the equal parts.
 //
 // A fifth rule is for onStoreFailure: closed, and is applied in regional/slow_store.go:
 //

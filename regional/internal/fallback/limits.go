@@ -12,7 +12,6 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/base/memory"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -35,10 +34,16 @@ func NewStore(budget memory.Budget, logger *slog.Logger) *memstore.Store {
 	return memstore.NewBounded(int(min(maxBytes, budget.Bytes()/4)), logger)
 }
 
+// Peers reaches the other nodes of this region.
+type Peers interface {
+	// Charge has one of them count the charges in its memory.
+	Charge(ctx context.Context, node string, charges []outage.Charge) error
+}
+
 // Config holds the dependencies of Limits.
 type Config struct {
 	Self    *cluster.Self
-	Peers   optional.FallbackPeers
+	Peers   Peers
 	Store   *memstore.Store
 	Work    *background.Group
 	Metrics *observe.Metrics
@@ -70,14 +75,6 @@ func New(c Config) *Limits {
 	l.untold = batch.New(c.Work, tellAfter, l.tell)
 	l.urgent = batch.New(c.Work, tellSoonAfter, l.tellUrgent)
 	return l
-}
-
-// Keeps reports whether a policy is decided from whole limits.
-func (l *Limits) Keeps(p *quota.Policy) bool {
-	if p.Algorithm == quota.Concurrency {
-		return outage.KeptWhole(p) && l.config.Peers.KeepWholeSlots()
-	}
-	return outage.KeptWhole(p) && l.config.Peers.KeepWholeLimits()
 }
 
 // Entry returns what a request takes from the whole limit in the store.

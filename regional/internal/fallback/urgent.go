@@ -21,7 +21,7 @@ type urgentChange struct {
 // tellSoon queues a change. Its result waits for the other nodes.
 func (l *Limits) tellSoon(c outage.Charge) (await func(context.Context)) {
 	change := urgentChange{untold{c, time.Now().Add(-c.Age)}, make(chan struct{})}
-	if !l.config.Self.HasNeighbours() || !l.config.Peers.KeepWholeSlots() {
+	if !l.config.Self.HasNeighbours() {
 		return func(context.Context) {}
 	}
 	l.urgent.Update(func(open map[string][]urgentChange) { open[c.Key] = append(open[c.Key], change) })

@@ -30,14 +30,16 @@ type Config struct {
 	Work    *background.Group
 	Metrics *observe.Metrics
 
-	// Store is nil if the region's store keeps no records.
 	Store copies.Backend
 	// Reports is nil for a store that only has updates.
 	Reports report.Store
 	// Lives is nil for a store that tells none.
-	Lives  func(context.Context) report.Lives
-	Peers  Peers
+	Lives func(context.Context) report.Lives
+	Peers Peers
+	// Ledger is nil for a node that runs from a file.
 	Ledger copies.LedgerClient
+	// Take is corrections.Config.Take.
+	Take corrections.Take
 
 	// Ready reports whether the node has its policies.
 	Ready func() bool
@@ -83,7 +85,7 @@ func New(c Config) *Keeper {
 	k := &Keeper{region: c.Self.Region, logger: c.Self.Logger, work: c.Work, metrics: c.Metrics}
 
 	k.Known = known.New(known.Config{
-		Region: c.Self.Region, Node: c.Self.Node, Memory: c.Self.Memory, HasLedger: c.Ledger.HasLedger,
+		Region: c.Self.Region, Node: c.Self.Node, Memory: c.Self.Memory, HasLedger: c.Ledger != nil,
 		Unconfirmed: func() { k.watcher.Start() },
 	})
 	k.Copies = copies.New(copies.Config{
@@ -95,7 +97,7 @@ func New(c Config) *Keeper {
 		Sums: k.Known.Sums, CopiesAnswer: k.Copies.OthersAnswer, Changed: c.Corrected,
 	})
 	k.Leases = leases.New(leases.Config{
-		Work: c.Work, Nodes: func() int { return len(c.Self.Nodes()) }, Announce: c.Ledger.NoteLeased, Charge: c.ChargeSum,
+		Work: c.Work, Nodes: func() int { return len(c.Self.Nodes()) }, Announce: k.Copies.Ledger.NoteLeased, Charge: c.ChargeSum,
 	})
 	k.Spreader = spread.New(spread.Config{Self: c.Self, Work: c.Work, Metrics: c.Metrics, Known: k.Known, Copies: k.Copies})
 	k.Holder = held.New(held.Config{
@@ -103,7 +105,7 @@ func New(c Config) *Keeper {
 		Known: k.Known, Copies: k.Copies, Neighbours: k.Neighbours, Spreader: k.Spreader,
 	})
 	k.Corrector, k.Desk = corrections.New(corrections.Config{
-		Self: c.Self, Work: c.Work, Metrics: c.Metrics, Peers: c.Peers, Ready: c.Ready,
+		Self: c.Self, Work: c.Work, Metrics: c.Metrics, Peers: c.Peers, Take: c.Take, Ready: c.Ready,
 		Known: k.Known, Copies: k.Copies, Neighbours: k.Neighbours, Spreader: k.Spreader, Holder: k.Holder,
 	})
 	k.Decider = decide.New(decide.Config{
@@ -117,22 +119,17 @@ func New(c Config) *Keeper {
 	return k
 }
 
-// Supported reports whether the region's store keeps records.
-func (k *Keeper) Supported() bool { return k.Copies.Store.Supported() }
-
-// Start has the store scanned and watched until the node's work ends.
+// Start greets the other nodes, and has the store scanned and watched until the node's work ends.
 //
 //nolint:contextcheck,nolintlint // the finding would be at the callers
 func (k *Keeper) Start() {
-	if !k.Supported() {
-		return
-	}
 	k.started.Do(func() {
 		k.work.Go(k.Scanner.Run)
 		if ledger := k.Copies.Ledger; ledger.Exists() {
 			k.work.Go(func() { ledger.KeepHeld(k.work.Context(), k.Known.Held.Unreported) })
 		}
 		k.watcher.Start()
+		k.Neighbours.Greet()
 	})
 }
 
@@ -149,9 +146,6 @@ func (k *Keeper) Checked(c *spread.Check) {
 
 // Flush sends the usage that this node and its region's store hold to the live regions and the ledger.
 func (k *Keeper) Flush(ctx context.Context) error {
-	if !k.Supported() {
-		return nil
-	}
 	if err := k.Leases.AwaitSums(ctx); err != nil {
 		return err
 	}

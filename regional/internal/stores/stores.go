@@ -16,7 +16,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// Store is this region's store; see regional.Store and regional.LogStore.
+// Store is this region's store; see regional.Store.
 type Store interface {
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)

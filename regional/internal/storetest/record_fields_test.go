@@ -187,7 +187,7 @@ func toMerge() sender {
 	}
 }
 
-func toStore(store regional.RecordStore) sender {
+func toStore(store regional.Store) sender {
 	return func(t *testing.T, u quota.Usage) quota.Record {
 		t.Helper()
 		_, err := store.UpdateRecord(t.Context(), quota.Update{Account: u.Account, Region: "eu", Merge: u.Record})

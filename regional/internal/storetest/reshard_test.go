@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -21,8 +22,10 @@ type alone struct{ regional.Peers }
 
 func (alone) Regions() []string { return []string{"a"} }
 func (alone) Nodes() []string   { return []string{"a1"} }
+func (alone) Holders() []string { return []string{"a1"} }
 
 type ledger struct {
+	report.NoSafeguards
 	mu      sync.Mutex
 	records map[string]quota.Record
 }

@@ -100,7 +100,7 @@ func TestStoresGiveTheSameAnswers(t *testing.T) {
 func TestAReturnIsForgottenAfterAWholeRefill(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		loan, tracking := quota.Loan{Key: "{a}b", Capacity: 5.75, Refill: 1000}, quota.Tracking{Share: 0.25, Regions: 1}
-		for _, s := range []regional.TrackingStore{simredis.Scripts(t), regional.NewMemory()} {
+		for _, s := range []regional.Store{simredis.Scripts(t), regional.NewMemory()} {
 			for _, step := range []struct {
 				tally quota.Tally
 				want  float64
@@ -122,12 +122,8 @@ func TestACostFitsAfterTheWaitOfAPartThatHasGrown(t *testing.T) {
 		return quota.Entry{Key: "{a}b", Capacity: 80 * share, Refill: 8 * share, Cost: 20, Tracking: tracking}
 	}
 
-	type store interface {
-		regional.Store
-		regional.TrackingStore
-	}
 	simtime.Test(t, func(t *testing.T) {
-		for _, s := range []store{simredis.Scripts(t), regional.NewMemory()} {
+		for _, s := range []regional.Store{simredis.Scripts(t), regional.NewMemory()} {
 			small := part(0.125)
 			loan := quota.Loan{Key: small.Key, Capacity: small.Capacity, Refill: small.Refill}
 			_, err := s.LendTracked(t.Context(), loan, small.Tracking, quota.Tally{Kind: quota.SpentElsewhere, Amount: 70})
@@ -154,7 +150,7 @@ func TestAShareThatGrowsToOneFollowsTheEstimate(t *testing.T) {
 	}
 
 	simtime.Test(t, func(t *testing.T) {
-		for _, s := range []regional.TrackingStore{simredis.Scripts(t), regional.NewMemory()} {
+		for _, s := range []regional.Store{simredis.Scripts(t), regional.NewMemory()} {
 			loan, tracking := part(0.25)
 			loan.Want = 16
 			_, err := s.LendTracked(t.Context(), loan, tracking, quota.Tally{Kind: quota.SpentHere, Amount: 16})
@@ -278,8 +274,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					kinds := []quota.TallyKind{quota.SpentHere, quota.CorrectedHere, quota.SpentElsewhere, quota.Measured}
 					tally = quota.Tally{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Amount: tokens("amount")}
 				}
-				tracking, _ := s.(regional.TrackingStore)
-				got, err := tracking.LendTracked(ctx, l, e.Tracking, tally)
+				got, err := s.LendTracked(ctx, l, e.Tracking, tally)
 				want, _ := memory.LendTracked(ctx, l, e.Tracking, tally)
 				if err != nil || got.Moved < 0 {
 					t.Fatalf("%v moved, error %v", got.Moved, err)

@@ -25,26 +25,25 @@ import (
 
 const epsilon = memstore.Epsilon
 
-// The types of the calls between nodes, which package regional documents.
+// The types of the calls between nodes.
 type (
-	// Bucket is regional.Bucket.
+	// Bucket is parts.Bucket.
 	Bucket = parts.Bucket
-	// Op is regional.Op.
+	// Op is parts.Op.
 	Op = parts.Op
-	// Transfer is regional.Transfer.
+	// Transfer is parts.Transfer.
 	Transfer = parts.Transfer
-	// Level is regional.Level.
+	// Level is parts.Level.
 	Level = parts.Level
-	// Notice is regional.Notice.
+	// Notice is parts.Notice.
 	Notice = parts.Notice
-	// Borrowed is regional.Borrowed.
+	// Borrowed is round.Borrowed.
 	Borrowed = round.Borrowed
 )
 
 // Peers reaches the banks of other nodes.
 type Peers interface {
 	parts.Peers
-	homes.Peers
 	Borrow(ctx context.Context, node string, l quota.Loan) (Borrowed, error)
 	Forget(ctx context.Context, node string, n Notice) error
 }
@@ -94,7 +93,7 @@ func New(c Config) *Bank {
 	})
 	if c.LearnedHomes != nil {
 		k.LearnedHomes = homes.New(homes.Config{
-			Self: c.Self, Store: c.LearnedHomes, Peers: c.Peers, Parts: k.Keeper, Rounds: k.Rounds, Work: c.Work, Metrics: c.Metrics, Notify: k.NotifyRegion,
+			Self: c.Self, Store: c.LearnedHomes, Parts: k.Keeper, Rounds: k.Rounds, Work: c.Work, Metrics: c.Metrics, Notify: k.NotifyRegion,
 		})
 		k.UseLearnedHomes(k.LearnedHomes)
 	}

@@ -56,12 +56,6 @@ const (
 	DrainServiceFlushUsageProcedure = "/weir.v1.DrainService/FlushUsage"
 	// PeerServiceBorrowProcedure is the fully-qualified name of the PeerService's Borrow RPC.
 	PeerServiceBorrowProcedure = "/weir.v1.PeerService/Borrow"
-	// PeerServiceLendProcedure is the fully-qualified name of the PeerService's Lend RPC.
-	PeerServiceLendProcedure = "/weir.v1.PeerService/Lend"
-	// PeerServiceTakeProcedure is the fully-qualified name of the PeerService's Take RPC.
-	PeerServiceTakeProcedure = "/weir.v1.PeerService/Take"
-	// PeerServiceGiveProcedure is the fully-qualified name of the PeerService's Give RPC.
-	PeerServiceGiveProcedure = "/weir.v1.PeerService/Give"
 	// RegionServiceBatchProcedure is the fully-qualified name of the RegionService's Batch RPC.
 	RegionServiceBatchProcedure = "/weir.v1.RegionService/Batch"
 	// NeighbourServiceTransferLocalProcedure is the fully-qualified name of the NeighbourService's
@@ -324,12 +318,6 @@ type PeerServiceClient interface {
 	// Borrow hands a check that the region's own part cannot serve to the
 	// node of the same region that borrows for its key.
 	Borrow(context.Context, *v1.Loan) (*v1.BorrowResponse, error)
-	// Lend moves tokens out of or into another region's part.
-	Lend(context.Context, *v1.Loan) (*v1.LendResponse, error)
-	// Take decides at a key's home region.
-	Take(context.Context, *v1.TakeRequest) (*v1.TakeResponse, error)
-	// Give undoes a Take, or resets keys.
-	Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error)
 }
 
 // NewPeerServiceClient constructs a client for the weir.v1.PeerService service. By default, it uses
@@ -349,33 +337,12 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(peerServiceMethods.ByName("Borrow")),
 			connect.WithClientOptions(opts...),
 		),
-		lend: connect.NewClient[v1.Loan, v1.LendResponse](
-			httpClient,
-			baseURL+PeerServiceLendProcedure,
-			connect.WithSchema(peerServiceMethods.ByName("Lend")),
-			connect.WithClientOptions(opts...),
-		),
-		take: connect.NewClient[v1.TakeRequest, v1.TakeResponse](
-			httpClient,
-			baseURL+PeerServiceTakeProcedure,
-			connect.WithSchema(peerServiceMethods.ByName("Take")),
-			connect.WithClientOptions(opts...),
-		),
-		give: connect.NewClient[v1.GiveRequest, v1.GiveResponse](
-			httpClient,
-			baseURL+PeerServiceGiveProcedure,
-			connect.WithSchema(peerServiceMethods.ByName("Give")),
-			connect.WithClientOptions(opts...),
-		),
 	}
 }
 
 // peerServiceClient implements PeerServiceClient.
 type peerServiceClient struct {
 	borrow *connect.Client[v1.Loan, v1.BorrowResponse]
-	lend   *connect.Client[v1.Loan, v1.LendResponse]
-	take   *connect.Client[v1.TakeRequest, v1.TakeResponse]
-	give   *connect.Client[v1.GiveRequest, v1.GiveResponse]
 }
 
 // Borrow calls weir.v1.PeerService.Borrow.
@@ -387,44 +354,11 @@ func (c *peerServiceClient) Borrow(ctx context.Context, req *v1.Loan) (*v1.Borro
 	return nil, err
 }
 
-// Lend calls weir.v1.PeerService.Lend.
-func (c *peerServiceClient) Lend(ctx context.Context, req *v1.Loan) (*v1.LendResponse, error) {
-	response, err := c.lend.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
-// Take calls weir.v1.PeerService.Take.
-func (c *peerServiceClient) Take(ctx context.Context, req *v1.TakeRequest) (*v1.TakeResponse, error) {
-	response, err := c.take.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
-// Give calls weir.v1.PeerService.Give.
-func (c *peerServiceClient) Give(ctx context.Context, req *v1.GiveRequest) (*v1.GiveResponse, error) {
-	response, err := c.give.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // PeerServiceHandler is an implementation of the weir.v1.PeerService service.
 type PeerServiceHandler interface {
 	// Borrow hands a check that the region's own part cannot serve to the
 	// node of the same region that borrows for its key.
 	Borrow(context.Context, *v1.Loan) (*v1.BorrowResponse, error)
-	// Lend moves tokens out of or into another region's part.
-	Lend(context.Context, *v1.Loan) (*v1.LendResponse, error)
-	// Take decides at a key's home region.
-	Take(context.Context, *v1.TakeRequest) (*v1.TakeResponse, error)
-	// Give undoes a Take, or resets keys.
-	Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error)
 }
 
 // NewPeerServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -440,34 +374,10 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(peerServiceMethods.ByName("Borrow")),
 		connect.WithHandlerOptions(opts...),
 	)
-	peerServiceLendHandler := connect.NewUnaryHandlerSimple(
-		PeerServiceLendProcedure,
-		svc.Lend,
-		connect.WithSchema(peerServiceMethods.ByName("Lend")),
-		connect.WithHandlerOptions(opts...),
-	)
-	peerServiceTakeHandler := connect.NewUnaryHandlerSimple(
-		PeerServiceTakeProcedure,
-		svc.Take,
-		connect.WithSchema(peerServiceMethods.ByName("Take")),
-		connect.WithHandlerOptions(opts...),
-	)
-	peerServiceGiveHandler := connect.NewUnaryHandlerSimple(
-		PeerServiceGiveProcedure,
-		svc.Give,
-		connect.WithSchema(peerServiceMethods.ByName("Give")),
-		connect.WithHandlerOptions(opts...),
-	)
 	return "/weir.v1.PeerService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case PeerServiceBorrowProcedure:
 			peerServiceBorrowHandler.ServeHTTP(w, r)
-		case PeerServiceLendProcedure:
-			peerServiceLendHandler.ServeHTTP(w, r)
-		case PeerServiceTakeProcedure:
-			peerServiceTakeHandler.ServeHTTP(w, r)
-		case PeerServiceGiveProcedure:
-			peerServiceGiveHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -479,18 +389,6 @@ type UnimplementedPeerServiceHandler struct{}
 
 func (UnimplementedPeerServiceHandler) Borrow(context.Context, *v1.Loan) (*v1.BorrowResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.PeerService.Borrow is not implemented"))
-}
-
-func (UnimplementedPeerServiceHandler) Lend(context.Context, *v1.Loan) (*v1.LendResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.PeerService.Lend is not implemented"))
-}
-
-func (UnimplementedPeerServiceHandler) Take(context.Context, *v1.TakeRequest) (*v1.TakeResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.PeerService.Take is not implemented"))
-}
-
-func (UnimplementedPeerServiceHandler) Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.PeerService.Give is not implemented"))
 }
 
 // RegionServiceClient is a client for the weir.v1.RegionService service.

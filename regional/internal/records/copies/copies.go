@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -20,36 +19,22 @@ import (
 type Backend interface {
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
+	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
 	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
 }
 
 // Peers reaches the copies of other regions.
 type Peers interface {
-	// SyncQuotas returns a result for each record.
+	// SyncQuota can share a request with other calls.
+	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
+	// SyncQuotas sends a request of its own, and returns a result for each record.
 	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
-	// AllSupportLives reports whether all nodes and coordinators have wire.FeatureLives.
-	// Routine usage and overdrafts need that.
-	AllSupportLives() bool
-	// MayExpireUnused reports whether all nodes of this region restore the expiry of a record that gets usage.
-	MayExpireUnused() bool
 }
 
 // LedgerClient reaches the durable copies.
 type LedgerClient interface {
-	Safeguards
-	// HasLedger reports whether ReportUsage may be called.
-	HasLedger() bool
+	report.Safeguards
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
-}
-
-// Safeguards protect the usage that the ledger lacks. Without a ledger, they do nothing.
-type Safeguards interface {
-	optional.HeldUsage
-	optional.HeldCorrections
-	// ScanCanWait reports whether the ledger knows that no node of the region has left usage to a scan.
-	ScanCanWait() bool
-	// Leave takes what a node that stops may not have reported, and reports whether that is now safe.
-	Leave(ctx context.Context, usage []quota.Usage) bool
 }
 
 // Config holds the dependencies of All.
@@ -58,7 +43,7 @@ type Config struct {
 	Work    *background.Group
 	Metrics *observe.Metrics
 	Recent  *known.Recent
-	// Store and Reports may be nil; see records.Config.
+	// Reports and Ledger may be nil; see records.Config.
 	Store   Backend
 	Reports report.Store
 	Peers   Peers
@@ -73,7 +58,10 @@ type All struct {
 }
 
 // New makes no call.
-func New(c Config) *All { return &All{newStore(&c), newRegions(&c), newLedger(&c)} }
+func New(c Config) *All {
+	ledger := newLedger(&c)
+	return &All{newStore(&c, ledger), newRegions(&c), ledger}
+}
 
 // HasOthers reports whether a record that this region lacks can exist elsewhere.
 func (a *All) HasOthers() bool { return len(a.Regions.All()) > 1 || a.Ledger.Exists() }

@@ -2,7 +2,6 @@ package copies
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -81,7 +80,7 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 		send = tryOnce
 	}
 	reply, err := send(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
-		reply := rs.peers.SyncQuotas(ctx, region, usage)
+		reply := rs.sync(ctx, region, usage)
 		if slices.ContainsFunc(reply, func(one report.Result[quota.Record]) bool { return one.Err == nil }) {
 			return reply, nil
 		}
@@ -138,9 +137,18 @@ func (rs *Regions) canRead(region string, account quota.Account) bool {
 	ctx, cancel := context.WithTimeout(rs.work.Context(), watchEvery)
 	defer cancel()
 
-	err := rs.peers.SyncQuotas(ctx, region, []quota.Usage{{Account: account}})[0].Err
+	_, err := rs.peers.SyncQuota(ctx, region, quota.Usage{Account: account})
 	rs.metrics.Asked(region, err)
 	return err == nil
+}
+
+func (rs *Regions) sync(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	if len(usage) > 1 {
+		return rs.peers.SyncQuotas(ctx, region, usage)
+	}
+
+	record, err := rs.peers.SyncQuota(ctx, region, usage[0])
+	return []report.Result[quota.Record]{{Value: record, Err: err}}
 }
 
 func tryOnce[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
@@ -156,7 +164,7 @@ func Retry[T any](ctx context.Context, timeout time.Duration, call func(context.
 	defer cancel()
 	for {
 		result, err := call(ctx)
-		if err == nil || errors.Is(err, errors.ErrUnsupported) {
+		if err == nil {
 			return result, err
 		}
 		select {

@@ -15,9 +15,9 @@ import (
 
 // Ledger calls the ledger at a pace that it can bear, and knows whether it answers.
 type Ledger struct {
-	Safeguards
+	report.Safeguards
 
-	client   LedgerClient
+	client   LedgerClient // nil unless the ledger Exists
 	self     *cluster.Self
 	work     *background.Group
 	warnings throttle.Log
@@ -33,6 +33,9 @@ type Ledger struct {
 
 func newLedger(c *Config) *Ledger {
 	l := &Ledger{Safeguards: c.Ledger, client: c.Ledger, self: c.Self, work: c.Work, reads: make(chan struct{}, maxLedgerReads)}
+	if !l.Exists() {
+		l.Safeguards = report.NoSafeguards{}
+	}
 	l.pace.size = firstReportSize
 	return l
 }
@@ -150,7 +153,7 @@ func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (record quota.Reco
 }
 
 // Exists is false for a node that runs from a file.
-func (l *Ledger) Exists() bool { return l.client.HasLedger() }
+func (l *Ledger) Exists() bool { return l.client != nil }
 
 // Down reports whether reports fail.
 func (l *Ledger) Down() bool { return l.down.Load() }

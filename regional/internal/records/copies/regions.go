@@ -122,6 +122,3 @@ func (rs *Regions) IsHurried(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || (ok && time.Until(deadline) < needed)
 }
-
-// AllSupportLives is that of Peers.
-func (rs *Regions) AllSupportLives() bool { return rs.peers.AllSupportLives() }

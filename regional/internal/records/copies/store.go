@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
@@ -25,19 +24,16 @@ const MaxUpdates = 16
 // outageNoticed is the time in which every node notices an outage, and gives the other copies what it remembers.
 const outageNoticed = 3 * time.Second
 
-var errUnsupported = cluster.NotApplied(errors.ErrUnsupported)
-
 // Store reads and changes the records in this region's store, and has the node remember each change of usage.
 type Store struct {
 	region  string
 	backend Backend
 	batches report.Store
 	recent  *known.Recent
-	losses  optional.HeldUsage
+	losses  *Ledger
 	work    *background.Group
 	metrics *observe.Metrics
 
-	mayExpireUnused func() bool
 	// The channels bound the calls in flight.
 	updates       chan struct{}
 	bulkUpdates   chan struct{}
@@ -47,34 +43,24 @@ type Store struct {
 	outage atomic.Pointer[report.Span]
 }
 
-func newStore(c *Config) *Store {
+func newStore(c *Config, ledger *Ledger) *Store {
 	s := &Store{
-		region:          c.Self.Region,
-		backend:         c.Store,
-		batches:         c.Reports,
-		recent:          c.Recent,
-		losses:          c.Ledger,
-		work:            c.Work,
-		metrics:         c.Metrics,
-		mayExpireUnused: func() bool { return !c.Self.HasNeighbours() || c.Peers.MayExpireUnused() },
-		updates:         make(chan struct{}, MaxUpdates),
-		bulkUpdates:     make(chan struct{}, maxBulkUpdates),
-		spreadUpdates:   make(chan struct{}, maxSpreadUpdates),
+		region:        c.Self.Region,
+		backend:       c.Store,
+		batches:       c.Reports,
+		recent:        c.Recent,
+		losses:        ledger,
+		work:          c.Work,
+		metrics:       c.Metrics,
+		updates:       make(chan struct{}, MaxUpdates),
+		bulkUpdates:   make(chan struct{}, maxBulkUpdates),
+		spreadUpdates: make(chan struct{}, maxSpreadUpdates),
 	}
 	if c.Reports == nil {
 		s.batches = oneByOne{s}
 	}
 	s.attributions = batch.New(c.Work, GatherTime, s.storeAttributions)
 	return s
-}
-
-// Supported reports whether the store keeps records.
-func (s *Store) Supported() bool { return s.backend != nil }
-
-// KeepsMarkers reports whether Correct is supported.
-func (s *Store) KeepsMarkers() bool {
-	_, ok := s.backend.(optional.CorrectionStore)
-	return ok
 }
 
 // RunsScripts reports whether the store is that of package lua, which reads without a script and knows probes.
@@ -85,9 +71,6 @@ func (s *Store) RunsScripts() bool {
 
 // Update changes one record.
 func (s *Store) Update(ctx context.Context, u quota.Update) (quota.Copy, error) {
-	if !s.Supported() {
-		return quota.Copy{}, errUnsupported
-	}
 	select {
 	case s.updates <- struct{}{}:
 	case <-ctx.Done():
@@ -110,19 +93,14 @@ func (s *Store) Update(ctx context.Context, u quota.Update) (quota.Copy, error) 
 
 func (s *Store) complete(u *quota.Update) {
 	u.Region = s.region
-	u.Marks.ExpireUnused = s.mayExpireUnused()
+	u.Marks.ExpireUnused = true
 }
 
 // Correct applies a correction and places its marker.
 func (s *Store) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	backend, ok := s.backend.(optional.CorrectionStore)
-	if !ok {
-		return quota.Corrected{}, errUnsupported
-	}
-
 	c.Region = s.region
 	c.Wanted.Marks = true
-	result, err := backend.CorrectRecord(ctx, c)
+	result, err := s.backend.CorrectRecord(ctx, c)
 	switch {
 	case c.Units == 0 && err != nil:
 		s.NoteOutage()
@@ -144,10 +122,6 @@ func (s *Store) GiveBack(ctx context.Context, account quota.Account, units int64
 
 // Charge charges a cost that only has to fit the known total.
 func (s *Store) Charge(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
-	if !s.Supported() {
-		return quota.Result{}, errUnsupported
-	}
-
 	c.Region = s.region
 	c.Regions = 1
 	c.Patient = true
@@ -163,29 +137,6 @@ func (s *Store) Charge(ctx context.Context, c quota.Charge, cost int64) (quota.R
 		s.recent.SawCharge(&c, &result.Receipt)
 	}
 	return result, nil
-}
-
-// AddUnits charges units beyond any limit, or returns negative ones. It reports how many it applied.
-func (s *Store) AddUnits(ctx context.Context, account quota.Account, units int64) (applied int64, err error) {
-	if units > 0 {
-		applied = units
-		_, err = s.Charge(ctx, quota.Charge{Account: account, Force: true}, units)
-		if late, ok := errors.AsType[*take.LateError](err); ok {
-			s.work.Go(func() {
-				_, err := late.Await(s.work.Context())
-				s.NoteFailure(account, err)
-			})
-		}
-	} else {
-		var after quota.Copy
-		after, err = s.GiveBack(ctx, account, -units)
-		applied = -after.Returned
-	}
-
-	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
-		s.metrics.UnknownOutcomes.Inc()
-	}
-	return applied, err
 }
 
 // NoteOutage says that the store has just failed a call.

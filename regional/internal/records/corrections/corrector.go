@@ -25,9 +25,10 @@ import (
 // Peers reaches the stores of other regions.
 type Peers interface {
 	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
-	// PlaceMarker stores a marker in any region. A failure only shortens the memory of repeats.
-	PlaceMarker(ctx context.Context, region string, marker quota.Entry)
 }
+
+// Take takes entries from the store of any region.
+type Take func(ctx context.Context, region string, entries ...quota.Entry) ([]quota.Result, error)
 
 // Config holds the dependencies of a Corrector and its Desk.
 type Config struct {
@@ -35,6 +36,8 @@ type Config struct {
 	Work    *background.Group
 	Metrics *observe.Metrics
 	Peers   Peers
+	// Take places the markers of corrections.
+	Take Take
 	// Ready reports whether the node has its policies.
 	Ready func() bool
 
@@ -50,6 +53,7 @@ type Corrector struct {
 	self       *cluster.Self
 	work       *background.Group
 	peers      Peers
+	take       Take
 	known      *known.Records
 	store      *copies.Store
 	regions    *copies.Regions
@@ -61,7 +65,7 @@ type Corrector struct {
 // New returns a desk without corrections, and the corrector that it uses.
 func New(c Config) (*Corrector, *Desk) {
 	cr := &Corrector{
-		self: c.Self, work: c.Work, peers: c.Peers, known: c.Known,
+		self: c.Self, work: c.Work, peers: c.Peers, take: c.Take, known: c.Known,
 		store: c.Copies.Store, regions: c.Copies.Regions, neighbours: c.Neighbours, spreader: c.Spreader, holder: c.Holder,
 	}
 	return cr, newDesk(&c, cr)
@@ -100,40 +104,32 @@ func (cr *Corrector) correctIn(ctx context.Context, region string, c quota.Corre
 	copyMarker := func() {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		background.Parallel(cluster.Without(cr.self.Regions(), region), func(_ int, other string) { cr.peers.PlaceMarker(ctx, other, marker) })
+		background.Parallel(cluster.Without(cr.self.Regions(), region), func(_ int, other string) {
+			_, _ = cr.take(ctx, other, marker) // a failure only shortens the memory of repeats
+		})
 	}
 	if c.Origin == quota.OriginHere {
 		cr.work.TryGo(copyMarker)
 	} else {
-		copyMarker() // an older node that receives the repeat looks for it in every region
+		copyMarker() // a repeat may reach another region
 	}
 	return result, nil
 }
 
 // Correct applies a correction in this region. A call that fails can be repeated with the same markers.
 func (cr *Corrector) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	if c.Units == 0 || !cr.store.KeepsMarkers() {
+	if c.Units == 0 {
 		return cr.store.Correct(ctx, c)
 	}
 
-	result, err := cr.correct(ctx, c, cr.store.Correct)
+	result, err := cr.correct(ctx, c)
 	if errors.Is(err, report.ErrExceedsUsage) { // another return has overtaken this one
-		return cr.correct(ctx, c, cr.store.Correct)
+		return cr.correct(ctx, c)
 	}
 	return result, err
 }
 
-// CorrectWithoutMarker is Correct for any store. It knows neither repeats nor overflow.
-func (cr *Corrector) CorrectWithoutMarker(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	return cr.correct(ctx, c, func(ctx context.Context, c quota.Correction) (result quota.Corrected, err error) {
-		result.Applied, err = cr.store.AddUnits(ctx, c.Account, c.Units)
-		return result, err
-	})
-}
-
-type applyFunc func(context.Context, quota.Correction) (quota.Corrected, error)
-
-func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply applyFunc) (quota.Corrected, error) {
+func (cr *Corrector) correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
 	before, earlier, err := cr.prepare(ctx, &c)
 	if err != nil {
 		return quota.Corrected{}, cluster.NotApplied(err)
@@ -145,7 +141,7 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 	exceeds := returnsToRecord(&c, &before.Record) > before.Record.Used()
 	if reason := cr.whyUsageMayBeMissing(ctx, &c, &before); reason != "" {
 		c.Units = 0
-		if result, err := apply(ctx, c); err == nil && result.Repeated {
+		if result, err := cr.store.Correct(ctx, c); err == nil && result.Repeated {
 			return result, nil
 		}
 		return quota.Corrected{}, cluster.NotApplied(errors.New("less usage is known than this call gives back, and " + reason))
@@ -161,7 +157,7 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 	}
 
 	c.Wanted.Claim = cluster.BorrowWait(cr.self.Policy(c.Account.Policy)) > 0
-	result, err := apply(ctx, c)
+	result, err := cr.store.Correct(ctx, c)
 	if err != nil {
 		result.Claim = mark.ClaimUnknown
 	}
@@ -194,7 +190,7 @@ func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account
 // Overflowed notes that a check was charged to the overflow quota, for returns without a receipt.
 func (cr *Corrector) Overflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
 	note := quota.Correction{Account: account, Terms: terms, Units: units, Overflow: quota.OverflowAll}
-	if _, err := cr.store.Correct(context.WithoutCancel(ctx), note); errors.Is(err, quota.ErrNotApplied) && cr.store.KeepsMarkers() {
+	if _, err := cr.store.Correct(context.WithoutCancel(ctx), note); errors.Is(err, quota.ErrNotApplied) {
 		cr.holder.HoldOverflowed(ctx, account, terms, units)
 	}
 }

@@ -70,7 +70,7 @@ type Outcome struct {
 	Held bool
 }
 
-// Submit applies a correction, or has it held. It fails with errors.ErrUnsupported for a region without markers.
+// Submit applies a correction, or has it held.
 func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error) {
 	// The store cannot judge a split while it lacks what nodes hold.
 	if c.SplitIsOpen() && d.anyNodeHolds(c.Account.Key) {
@@ -85,7 +85,7 @@ func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error
 	if failure == nil {
 		return Outcome{Corrected: result}, nil
 	}
-	if errors.Is(failure, errors.ErrUnsupported) || !canWait(c, failure) {
+	if !canWait(c, failure) {
 		return Outcome{}, failure
 	}
 
@@ -145,7 +145,6 @@ func (d *Desk) prepareToHold(c *report.Correction) {
 		c.Overflows = c.Rest != nil && c.Units > max(0, d.known.Left(&c.Account))
 	}
 	if c.Overflow == quota.OverflowAll {
-		c.Overflows = true                  // for a process of 0.7.0 that reads the file
 		c.Wanted.Recover = max(0, -c.Units) // the store may get this before the note of the overflow
 	}
 

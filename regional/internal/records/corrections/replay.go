@@ -201,14 +201,5 @@ func (d *Desk) apply(ctx context.Context, region string, c quota.Correction) (qu
 			c.Origin = quota.OriginUnknown
 		}
 	}
-	if region != d.self.Region || d.store.KeepsMarkers() {
-		return d.corrector.correctIn(ctx, region, c)
-	}
-
-	// Such a store gets only the returns of denied checks, and none of them twice.
-	result, err := d.corrector.CorrectWithoutMarker(ctx, c)
-	if errors.Is(err, quota.ErrNotApplied) {
-		return result, err
-	}
-	return result, nil
+	return d.corrector.correctIn(ctx, region, c)
 }

@@ -47,18 +47,24 @@ type Decider struct{ cfg Config }
 // New returns a decider.
 func New(c Config) *Decider { return &Decider{c} }
 
-// Request is regional.QuotaRequest.
+// Request asks a key's home region to decide a check near the end of a quota.
 type Request struct {
-	Account    quota.Account
-	Cost       int64
+	Account quota.Account
+	Cost    int64
+	// FailClosed denies the check when a region does not answer.
 	FailClosed bool
-	Terms      quota.Terms
+	// Terms of the check.
+	Terms quota.Terms
 }
 
-// Decision is regional.QuotaDecision.
+// Decision answers a Request.
 type Decision struct {
-	Admitted, Incomplete bool
-	Record               quota.Record
+	// Admitted says that the cost is charged.
+	Admitted bool
+	// Incomplete says that onStoreFailure decided, because a region did not answer.
+	Incomplete bool
+	// Record as the home region knows it; empty if the decision involved no sync.
+	Record quota.Record
 }
 
 var (

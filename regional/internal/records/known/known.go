@@ -22,8 +22,8 @@ type Config struct {
 	Region string
 	Node   string
 	Memory memory.Budget
-	// HasLedger reports whether there is a bill to protect.
-	HasLedger func() bool
+	// HasLedger says that there is a bill to protect.
+	HasLedger bool
 	// Unconfirmed is called when Recent needs calls of Confirm. It must not block.
 	Unconfirmed func()
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func empty() *Records {
-	return New(Config{Region: "us", Node: "own", HasLedger: func() bool { return true }, Unconfirmed: func() {}})
+	return New(Config{Region: "us", Node: "own", HasLedger: true, Unconfirmed: func() {}})
 }
 
 func TestUnconfirmedUsageIsForgottenOnlyAsADrop(t *testing.T) {

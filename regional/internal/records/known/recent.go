@@ -96,8 +96,8 @@ type Recent struct {
 	region  string
 	bounds  Bounds
 	backlog *Backlog
-	// wanted reports whether there is a bill to protect, and watch asks for calls of Confirm.
-	wanted func() bool
+	// wanted says that there is a bill to protect, and watch asks for calls of Confirm.
+	wanted bool
 	watch  func()
 
 	mu         sync.Mutex
@@ -111,7 +111,7 @@ type Recent struct {
 }
 
 func (r *Recent) note(account *quota.Account, edit func(*Seen)) {
-	if !r.wanted() {
+	if !r.wanted {
 		return
 	}
 	r.mu.Lock()

@@ -29,11 +29,9 @@ const (
 
 // Peers reaches the other nodes.
 type Peers interface {
-	// Holders lists the nodes of all regions for which Holder may be called.
+	// Holders lists the live nodes of all regions.
 	Holders() []string
 	Holder(node string) outage.Holder
-	// KeepWholeSlots reports whether all nodes of this region read the sums in a Charge.
-	KeepWholeSlots() bool
 	Charge(ctx context.Context, node string, charges []outage.Charge) error
 }
 
@@ -82,15 +80,12 @@ func New(c Config) *Link {
 	}
 }
 
-// Holders returns the other nodes of this region that can hold corrections, and are not behind.
+// Holders returns the other nodes of this region that are not behind.
 func (l *Link) Holders() []string {
-	if len(l.cfg.Peers.Holders()) == 0 {
-		return nil // a limiter without peers has no view to ask
-	}
 	return slices.DeleteFunc(l.cfg.Self.Neighbours(), func(node string) bool { return !l.CanCall(node) })
 }
 
-// CanCall reports whether a node of any region is an outage.Holder, and is not behind.
+// CanCall reports whether a node of any region is live, and not behind.
 func (l *Link) CanCall(node string) bool {
 	return l.standingOf(node) != behind && slices.Contains(l.cfg.Peers.Holders(), node)
 }

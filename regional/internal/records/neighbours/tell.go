@@ -104,14 +104,11 @@ func (l *Link) sendNext() {
 	}
 }
 
-// listeners returns the other nodes that read sums.
+// listeners returns the other nodes of all regions, sorted.
 func (l *Link) listeners() []string {
 	nodes := cluster.Without(l.cfg.Peers.Holders(), l.cfg.Self.Node)
-	if l.cfg.Peers.KeepWholeSlots() {
-		nodes = append(nodes, l.cfg.Self.Neighbours()...)
-	}
 	slices.Sort(nodes)
-	return slices.Compact(nodes)
+	return nodes
 }
 
 // send gives sums to a node, which counts as behind if that fails.

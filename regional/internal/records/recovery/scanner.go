@@ -140,7 +140,7 @@ func (sc *Scanner) Flush(ctx context.Context) error {
 
 // ReportAll sends every record in the region's store to the ledger, at the rate of a scan.
 func (sc *Scanner) ReportAll(ctx context.Context) error {
-	if !sc.copies.Store.Supported() || !sc.copies.Ledger.Exists() {
+	if !sc.copies.Ledger.Exists() {
 		return nil
 	}
 	return sc.sweep(ctx, sc.copies.Ledger.ReportSize, func(c *quota.Copy) bool { return !c.Record.Empty() }, sc.spreader.ReportAgain)

@@ -166,13 +166,7 @@ func TestFullQueuesAndHeldUsageTakeUnderAThirdOfTheMemoryLimit(t *testing.T) {
 	})
 }
 
-type unusedLedger struct{ copies.LedgerClient }
-
-func (unusedLedger) HasLedger() bool { return true }
-func (unusedLedger) NoteLeased()     {}
-func (unusedLedger) NoteHeld()       {}
-
-func (unusedLedger) NoteLoss(report.Cause, time.Time) {}
+type unusedLedger struct{ report.NoSafeguards }
 
 func (unusedLedger) ReportUsage(context.Context, []quota.Usage) ([]quota.Record, error) {
 	return nil, quota.ErrUnavailable

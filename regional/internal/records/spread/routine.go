@@ -28,7 +28,7 @@ const maxUnboundedWait = 30 * time.Second
 
 // changedSince queues a record that has changed after a version was read, if checks may have relied on that.
 func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, version quota.Version, readAt time.Time) {
-	if spender, only := onlySpender(sent); only && spender == s.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
+	if spender, only := onlySpender(sent); only && spender == s.self.Region {
 		j := queue.JobFor(account, readAt)
 		j.Left = sent.Remaining(account.Under(sent.Terms).Limit)
 		j.Version = quota.Version{Writer: version.Writer, Changes: version.Changes + 1}

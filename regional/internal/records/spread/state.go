@@ -109,7 +109,7 @@ func (s *Spreader) Checked(c *Check) {
 
 // stateAfter returns the state in which a check leaves its record.
 func (s *Spreader) stateAfter(c *Check) State {
-	routine := c.Marks.Routine && c.Found < Urgent && !c.Alone && c.DeniedCost == 0 && s.regions.AllSupportLives()
+	routine := c.Marks.Routine && c.Found < Urgent && !c.Alone && c.DeniedCost == 0
 	switch {
 	case !routine:
 		return max(c.Found, Changed)
@@ -138,7 +138,7 @@ func (s *Spreader) StateOf(c *quota.Copy) State {
 // needsNoSync reports whether the other regions can do without this region's changes to a record.
 func (s *Spreader) needsNoSync(c *quota.Copy) bool {
 	r := &c.Record
-	if !report.IsRoutine(r, s.self.Region) || !s.regions.AllSupportLives() {
+	if !report.IsRoutine(r, s.self.Region) {
 		return false
 	}
 

@@ -14,20 +14,10 @@ import (
 
 const epsilon = memstore.Epsilon
 
-// Peers knows the versions of the other nodes.
-type Peers interface {
-	// KeepHomes reports whether all nodes know learned homes.
-	// A transfer then carries a message that names its sender.
-	KeepHomes() bool
-	// AllowOverdrafts reports whether all nodes know overdrafts.
-	AllowOverdrafts() bool
-}
-
 // Config holds the dependencies of a Keeper.
 type Config struct {
 	Self    *cluster.Self
 	Store   home.Store
-	Peers   Peers
 	Parts   *parts.Keeper
 	Rounds  *round.Borrower
 	Work    *background.Group
@@ -40,7 +30,6 @@ type Config struct {
 type Keeper struct {
 	self    *cluster.Self
 	store   home.Store
-	peers   Peers
 	parts   *parts.Keeper
 	rounds  *round.Borrower
 	work    *background.Group
@@ -55,7 +44,6 @@ func New(c Config) *Keeper {
 	return &Keeper{
 		self:    c.Self,
 		store:   c.Store,
-		peers:   c.Peers,
 		parts:   c.Parts,
 		rounds:  c.Rounds,
 		work:    c.Work,

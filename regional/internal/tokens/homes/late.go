@@ -35,7 +35,7 @@ func (k *Keeper) followLate(b parts.Bucket, v *home.Visit, late *take.LateReplyE
 	if o.Event == home.Claimed || o.Event == home.Renewing {
 		k.propose(ctx, b, parts.Level{Reply: o.Reply, Effect: o.Effect})
 	}
-	owes := o.Left < -epsilon && o.Role != home.Home && k.overdraws(k.self.Policy(b.Policy))
+	owes := o.Left < -epsilon && o.Role != home.Home && home.Overdraws(k.self.Policy(b.Policy))
 	if owes && k.work.Sleep(latePause) {
 		k.rounds.Repay(read(b).Loan())
 	}

@@ -31,7 +31,7 @@ func (k *Keeper) Look(ctx context.Context, c *cluster.Placed) []parts.Part {
 
 	failed := slices.ContainsFunc(all, func(p parts.Part) bool { return p.Err != nil })
 	partial := failed || own.Role == home.Stranded || len(k.self.Unreachable()) > 0
-	if partial && own.Err == nil && k.overdraws(c.Policy) {
+	if partial && own.Err == nil && home.Overdraws(c.Policy) {
 		all[0].Overdraft = max(0, headroom(c, own.Role, own.Left, own.Total))
 	}
 	return all

@@ -30,19 +30,14 @@ const (
 	lenderRoundTrips = 1.5
 )
 
-// overdraws reports whether a policy's buckets may be overdrawn.
-func (k *Keeper) overdraws(p *quota.Policy) bool {
-	return home.Overdraws(p) && k.peers.AllowOverdrafts()
-}
-
 // claimsByEstimate reports whether a new home starts at its estimate; see home.Visit.ByEstimate.
 func (k *Keeper) claimsByEstimate(p *quota.Policy) bool {
-	return len(k.self.Silent()) > 0 && k.overdraws(p)
+	return len(k.self.Silent()) > 0 && home.Overdraws(p)
 }
 
 // overdraftFor returns when a new check may overdraw.
 func (k *Keeper) overdraftFor(ctx context.Context, c *cluster.Placed) home.Overdraft {
-	if !k.overdraws(c.Policy) {
+	if !home.Overdraws(c.Policy) {
 		return home.NoOverdraft
 	}
 

@@ -54,7 +54,7 @@ func markPartial(applied float64, err error) error {
 // correctParts corrects a divided bucket, and tells all regions if that leaves it in debt.
 func (k *Keeper) correctParts(ctx context.Context, c *cluster.Placed, extra float64, own parts.Reply) (float64, error) {
 	applied, debt, err := k.parts.Correct(ctx, c, extra, own)
-	if debt > 0 && k.overdraws(c.Policy) {
+	if debt > 0 && home.Overdraws(c.Policy) {
 		k.parts.TransferAll(ctx, k.self.Regions(), indebt(c, debt))
 	}
 	return applied, err
@@ -112,7 +112,7 @@ func (k *Keeper) announce(ctx context.Context, c *cluster.Placed, extra float64,
 	away := cluster.Without(k.self.Regions(), atHome.Region)
 	here := atHome.Region == k.self.Region
 	leftBefore := atHome.Left + extra
-	affectsOverdrafts := k.overdraws(c.Policy) && min(atHome.Left, leftBefore) < -epsilon
+	affectsOverdrafts := home.Overdraws(c.Policy) && min(atHome.Left, leftBefore) < -epsilon
 	largeRefund := extra < -c.Capacity/largeRefundDivisor
 
 	switch {

@@ -48,7 +48,7 @@ func (s *roundSource) Withdraw(ctx context.Context, tokens float64) round.Grant 
 
 // Plan implements round.Source. It adapts the plan of a divided bucket to the copy's role and debt.
 func (s *roundSource) Plan(ctx context.Context, n round.Need) round.Plan {
-	repays := s.keeper.overdraws(s.Policy)
+	repays := home.Overdraws(s.Policy)
 	var debt float64
 	if repays && s.Own.Left < -epsilon {
 		debt = -s.Own.Left

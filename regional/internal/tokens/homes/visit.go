@@ -22,7 +22,7 @@ const (
 
 // Follows reports whether a bucket without a fixed home can have a learned home.
 func (k *Keeper) Follows(p *quota.Policy, b parts.Bucket) bool {
-	return !k.self.Alone() && home.Learned(p) && b.Capacity < maxRefillSeconds*b.Refill && k.peers.KeepHomes()
+	return !k.self.Alone() && home.Learned(p) && b.Capacity < maxRefillSeconds*b.Refill
 }
 
 // read returns a transfer that only reads a copy.

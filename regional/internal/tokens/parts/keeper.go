@@ -20,8 +20,6 @@ const epsilon = memstore.Epsilon
 // Store holds this region's parts.
 type Store interface {
 	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)
-	// Tracks reports whether LendTracked may be called.
-	Tracks() bool
 	LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error)
 }
 
@@ -29,8 +27,6 @@ type Store interface {
 type Peers interface {
 	Transfer(ctx context.Context, region string, t Transfer) (Level, error)
 	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
-	// StoreShares reports whether all nodes can store a part's share with its tokens.
-	StoreShares() bool
 }
 
 // LearnedHomes stands in for the store where a bucket can have a learned home, and reads the replies about it.
@@ -47,9 +43,10 @@ type LearnedHomes interface {
 	RepeatEnds(ctx context.Context, b Bucket, survey Replies)
 }
 
-// Notice is regional.Notice.
+// Notice tells a node that a limit has more room than the node remembers.
 type Notice struct {
-	Key   string
+	Key string
+	// Reset says that the limit is full, so tokens and charges in the node's memory are void.
 	Reset bool
 }
 

@@ -34,7 +34,7 @@ func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 		}
 	}
 	place.Follows = k.learnedHomes != nil && k.learnedHomes.Follows(p, b)
-	if cluster.BorrowWait(p) > 0 && share.Slow(b.Capacity, b.Refill) && k.store.Tracks() {
+	if cluster.BorrowWait(p) > 0 && share.Slow(b.Capacity, b.Refill) {
 		place.Tracking = k.tracking(p, &place, regions)
 	}
 	return place
@@ -43,7 +43,7 @@ func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 // tracking returns what the store keeps beside the tokens of a slow bucket.
 func (k *Keeper) tracking(p *quota.Policy, place *cluster.Placement, regions int) (t quota.Tracking) {
 	// The last of several listed regions has the whole limit, but wrote its parts under smaller shares.
-	isLast := !place.Divided() && !place.Follows && p.Shared() && len(k.self.List()) > 1 && k.peers.StoreShares()
+	isLast := !place.Divided() && !place.Follows && p.Shared() && len(k.self.List()) > 1
 	if place.Divided() || isLast {
 		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
 		t = quota.Tracking{Share: place.RefillShare(), Regions: regions}
@@ -53,7 +53,7 @@ func (k *Keeper) tracking(p *quota.Policy, place *cluster.Placement, regions int
 	}
 
 	hasEstimate := place.Follows || (t.Enabled() && place.SubBuckets == 1)
-	if hasEstimate && k.peers.StoreShares() {
+	if hasEstimate {
 		t.StoresShare = true
 		t.CapacityShare = place.Share
 	}

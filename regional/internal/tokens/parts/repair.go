@@ -132,7 +132,7 @@ func (e *Estimates) lacking(parts Replies) float64 {
 }
 
 // behind returns how much spending a region of a survey has not heard of: what its estimate exceeds
-// this region's by, or the sum of the parts if both have missed reports. An older node names no estimate.
+// this region's by, or the sum of the parts if both have missed reports.
 func (e *Estimates) behind(all Replies, there int) (tokens float64) {
 	agreed := func(e quota.Estimate) float64 { return e.Total + e.Unreported }
 	if own := all[0].Estimate; own.Known && all[there].Estimate.Known {

@@ -11,32 +11,38 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// Bucket is regional.Bucket. That package documents the types of the calls between nodes.
+// Bucket names a token bucket. Each region applies its own share to its numbers.
 type Bucket = round.Bucket
 
-// Op is regional.Op.
+// Op is what a Transfer does to a region's part.
 type Op int
 
-// The operations, in the order of weir.v1.TransferOp.
+// The operations. Their values are those of weir.v1.TransferOp.
 const (
-	Read Op = iota + 1
-	Withdraw
-	Deposit
-	Debit
-	Replicate
-	Report
-	Credit
+	Read      Op = iota + 1 // changes nothing
+	Withdraw                // takes up to Amount, as far as tokens are there
+	Deposit                 // adds up to Amount, as far as there is room
+	Debit                   // takes Amount as a debt, evenly from all sub-buckets
+	Replicate               // takes Amount that another region admitted under scope: replicated
+	Report                  // lowers the estimate by Amount, which another region spent
+	Credit                  // like Deposit, but evenly into all sub-buckets
 )
 
 func (op Op) adds() bool { return op == Deposit || op == Credit }
 
-// Transfer is regional.Transfer, and the message for a bucket that can have a learned home.
+// Transfer is one operation on a region's part of a bucket.
 type Transfer struct {
 	Bucket
+	// Message travels only if it names its sender, who then sees that the bucket can have a learned home.
 	home.Message
-	Op                     Op
-	Amount, Fraction, Keep float64
-	UseLocal               bool
+	Op     Op
+	Amount float64
+	// Fraction of the part that a Withdraw takes at least, so that the next checks need not ask.
+	Fraction float64
+	// Keep is the level of the whole limit whose share a Withdraw leaves in the part.
+	Keep float64
+	// UseLocal permits the nodes' local parts when the region's store fails.
+	UseLocal bool
 	// MinTimeout extends the time that another region has to reply.
 	MinTimeout time.Duration
 }
@@ -56,7 +62,7 @@ type Level struct {
 // maxDebt is how far below zero a bucket may go.
 const maxDebt = 1e15
 
-// Loan encodes a transfer for stores, and for nodes that only know Lend.
+// Loan encodes a transfer with the numbers of the whole limit.
 func (t Transfer) Loan() quota.Loan { return t.LoanFor(1, 1) }
 
 // LoanFor is Loan for a part with these shares of the capacity and the refill.
@@ -74,27 +80,20 @@ func (t Transfer) LoanFor(share, refillShare float64) quota.Loan {
 	return loan
 }
 
-// FromOlderNode gives a step to the transfer of a node that sends no messages, or does not see that all nodes know homes.
-func (t Transfer) FromOlderNode() Transfer {
+// Serve is Transfer for another region. The level's Reply counts even with an error.
+func (k *Keeper) Serve(ctx context.Context, t Transfer) (Level, error) {
+	if t.From != "" {
+		level, err := k.Transfer(ctx, t)
+		return Level{Balance: level.Balance, Reply: level.Reply, Share: level.Share}, err
+	}
+
+	// The sender sees no learned home. This region may, if it has another revision of the policy.
+	t.Message = home.Message{}
 	if t.Op == Withdraw || t.Op == Report {
 		t.Step = home.Spend
 	}
-	return t
-}
-
-// Lend is Transfer for a loan with the numbers of the whole limit. left excludes what the loan says to keep.
-func (k *Keeper) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
-	t := Transfer{Bucket: round.BucketOf(loan), Op: Withdraw, Amount: loan.Want, Fraction: loan.Part, Keep: loan.Keep}
-	if loan.Want < 0 {
-		t.Op, t.Amount = Deposit, -loan.Want
-	} else if loan.Keep <= -maxDebt {
-		t.Op = Replicate
-	}
-	level, err := k.Transfer(ctx, t.FromOlderNode())
-	if loan.Keep > 0 {
-		level.Left = max(0, level.Left-level.Share*loan.Keep)
-	}
-	return level.Moved, level.Left, err
+	level, err := k.Transfer(ctx, t)
+	return Level{Balance: level.Balance, Share: level.Share}, err
 }
 
 // Transfer applies an operation to this region's part of a bucket.

@@ -18,7 +18,6 @@ const (
 )
 
 // Bucket names a token bucket, with the capacity and the refill per second of all regions together.
-// It converts to regional.Bucket.
 type Bucket struct {
 	Policy, Key      string
 	Capacity, Refill float64
@@ -29,7 +28,7 @@ func BucketOf(loan quota.Loan) Bucket {
 	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
 }
 
-// Borrowed is the answer to a check that lacks tokens. It converts to regional.Borrowed.
+// Borrowed is the answer to a check that lacks tokens.
 type Borrowed struct {
 	Granted bool
 	// Others estimates what the other regions have left. If Exhausted, it includes this region.
