@@ -86,7 +86,7 @@ func (s *Store) adopt(ctx context.Context, set quota.Set, overrides []quota.Over
 // adoptMeter follows a policy whose calendar an older coordinator has changed at once.
 func (s *Store) adoptMeter(ctx context.Context, revision int64, p *quota.Policy) error {
 	defer s.Wake()
-	return s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 		return nil, putMeterSchedules(ctx, rows, revision, []quota.Schedule{*newMeterSchedule(p)})
 	})
 }
@@ -101,5 +101,5 @@ func (s *Store) adoptCustomer(ctx context.Context, policies []quota.Policy, key 
 		return err
 	}
 	defer s.Wake()
-	return s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) { return nil, c.save(ctx, rows, schedule) })
+	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return nil, c.save(ctx, rows, schedule) })
 }

@@ -67,7 +67,7 @@ type AuditQuery struct {
 	Limit int
 }
 
-// AuditBackend is a Backend with an audit log. A Store over any other backend records nothing.
+// AuditBackend is the part of a Backend that keeps the audit log.
 type AuditBackend interface {
 	// Audited runs change and appends the entries it returns, atomically. Calls are
 	// serialised across processes. change makes at most one write, as its last step
@@ -137,13 +137,13 @@ func unknownAttributes(key []string) (names []string) {
 
 // Record appends entries for changes made outside this store. It fills in a missing ID and Time.
 func (s *Store) Record(ctx context.Context, entries []AuditEntry) error {
-	return s.audited(ctx, func(*completeBackend) ([]AuditEntry, error) { return slices.Clone(entries), nil })
+	return s.audited(ctx, func(Backend) ([]AuditEntry, error) { return slices.Clone(entries), nil })
 }
 
 // audited makes a change and records it.
-func (s *Store) audited(ctx context.Context, change func(*completeBackend) ([]AuditEntry, error)) error {
+func (s *Store) audited(ctx context.Context, change func(Backend) ([]AuditEntry, error)) error {
 	return s.rows.Audited(ctx, func(tx Backend) ([]AuditEntry, error) {
-		entries, err := change(complete(tx))
+		entries, err := change(tx)
 		for i := range entries {
 			e := &entries[i]
 			e.ID, e.Time = cmp.Or(e.ID, rand.Text()), cmp.Or(e.Time, now())

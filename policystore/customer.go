@@ -23,7 +23,7 @@ type customer struct {
 	directory *quota.Schedule
 }
 
-func readCustomer(ctx context.Context, rows *completeBackend, policies []quota.Policy, key []string) (c *customer, err error) {
+func readCustomer(ctx context.Context, rows Backend, policies []quota.Policy, key []string) (c *customer, err error) {
 	c = &customer{key: key, policies: policies, overrides: make([]layers, len(policies))}
 	for i := range policies {
 		if c.overrides[i], err = readLayers(ctx, rows, policies[i].ID, key); err != nil {
@@ -56,7 +56,7 @@ func (c *customer) base(at time.Time) quota.Calendar {
 }
 
 // save stores the customer's schedule, or returns errStale if the rows are no longer those that c holds.
-func (c *customer) save(ctx context.Context, rows *completeBackend, s quota.Schedule) error {
+func (c *customer) save(ctx context.Context, rows Backend, s quota.Schedule) error {
 	current, err := readCustomer(ctx, rows, c.policies, c.key)
 	if err != nil {
 		return err
@@ -149,11 +149,10 @@ func (s *Store) mayStartAtOnce(ctx context.Context, c *customer, to quota.Calend
 	if !reported && s.usage.Unused(ctx, stored) {
 		return true, nil
 	}
-	reader, ok := s.usage.(calendar.UseReader)
-	if !ok || c.own == nil && slices.ContainsFunc(c.overrides, layers.namesCalendar) { // each policy still has its own calendar
+	if c.own == nil && slices.ContainsFunc(c.overrides, layers.namesCalendar) { // each policy still has its own calendar
 		return false, nil
 	}
-	used, err := reader.RecentUse(ctx, stored)
+	used, err := s.usage.RecentUse(ctx, stored)
 	to.TimeZone = cmp.Or(to.TimeZone, "UTC") // not the meter's
 	to.ResetDate = cmp.Or(to.ResetDate, "01-01")
 	return slices.ContainsFunc(used, func(a quota.Account) bool {

@@ -3,12 +3,8 @@ package policystore
 import (
 	"context"
 	"crypto/rand"
-	"errors"
-	"fmt"
 
 	"github.com/weirhq/weir/internal/model/fill"
-	"github.com/weirhq/weir/internal/model/mark"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -16,7 +12,7 @@ import (
 const generationLength = 6
 
 // Fills returns the generations of filled rate limits. It is for Weir's own use.
-func (s *Store) Fills() fill.Rows { return s.fills }
+func (s *Store) Fills() fill.Rows { return s.rows.Fills() }
 
 func (c Change) planFills(before, after []quota.Policy) (fill.Plan, error) {
 	if c.FillPlanner != nil {
@@ -33,20 +29,5 @@ func addFills(ctx context.Context, rows Backend, r Revision, ids []string) (entr
 	for _, id := range ids {
 		entries = append(entries, AuditEntry{Time: r.Time, Actor: r.Author, Kind: AuditPolicy, Action: "fill", Subject: id, Message: auditMessage(r)})
 	}
-	return entries, fillsOf(rows).Add(ctx, r.Number, rand.Text()[:generationLength], ids)
+	return entries, rows.Fills().Add(ctx, r.Number, rand.Text()[:generationLength], ids)
 }
-
-func fillsOf(b Backend) fill.Rows {
-	if own, ok := b.(optional.FillBackend); ok {
-		return own.Fills()
-	}
-	return noFills{}
-}
-
-type noFills struct{}
-
-func (noFills) Add(context.Context, int64, string, []string) error {
-	return fmt.Errorf("%w: this backend cannot fill a policy", errors.ErrUnsupported)
-}
-
-func (noFills) At(context.Context, int64) (mark.Generations, error) { return mark.Generations{}, nil }

@@ -24,9 +24,8 @@ type Head struct {
 	Generation string
 }
 
-// HistoryBackend is an AuditBackend that can be restored from a backup or replaced by a replica.
+// HistoryBackend is the part of a Backend that tells whether it was restored from a backup, or replaced by a replica.
 type HistoryBackend interface {
-	AuditBackend
 	// Head returns an *OutageError while the rows may be incomplete or stale.
 	Head(ctx context.Context) (Head, error)
 	// Lost reports whether the history lacks a position for another reason than
@@ -54,32 +53,15 @@ type Cursor struct {
 // Otherwise the reader must start again from position 0. The first Advance of a cursor may report
 // either. When changes were lost, Advance records that for Store.Restore.
 func (s *Store) Advance(ctx context.Context, c *Cursor) (continuous bool, err error) {
-	return s.rows.advance(ctx, c, s.recordRestore)
-}
-
-// history tells whether a backend has gone back in time.
-type history interface {
-	// advance is Store.Advance.
-	advance(ctx context.Context, c *Cursor, record lossRecorder) (continuous bool, err error)
-	// lastDatabaseEntry returns the newest entry of kind AuditDatabase, or nil.
-	lastDatabaseEntry(ctx context.Context) (*AuditEntry, error)
-}
-
-// lossRecorder is told of a lost position, and of the time of the last change that was kept.
-type lossRecorder func(ctx context.Context, lost Position, kept time.Time) error
-
-type restorableHistory struct{ rows HistoryBackend }
-
-func (h restorableHistory) advance(ctx context.Context, c *Cursor, record lossRecorder) (continuous bool, err error) {
-	head, err := h.rows.Head(ctx)
+	head, err := s.rows.Head(ctx)
 	if err != nil {
 		return false, err
 	}
 	continuous = head.Generation == c.Generation
 	if c.ID != "" && c.ID != head.ID {
-		lost, kept, err := h.rows.Lost(ctx, c.Position)
+		lost, kept, err := s.rows.Lost(ctx, c.Position)
 		if err == nil && lost {
-			continuous, err = false, record(ctx, c.Position, kept)
+			continuous, err = false, s.recordRestore(ctx, c.Position, kept)
 		}
 		if err != nil {
 			return false, err
@@ -106,8 +88,8 @@ const (
 // recordRestore logs a loss once, however many nodes and coordinators notice it.
 func (s *Store) recordRestore(ctx context.Context, lost Position, kept time.Time) error {
 	recorded := false
-	err := s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
-		last, err := rows.lastDatabaseEntry(ctx)
+	err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+		last, err := lastDatabaseEntry(ctx, rows)
 		if err != nil || last != nil && last.Time.After(lost.Time) {
 			return nil, err
 		}
@@ -124,7 +106,7 @@ func (s *Store) recordRestore(ctx context.Context, lost Position, kept time.Time
 
 // Restore returns the latest loss of changes, or nil when there was none since AcknowledgeRestore.
 func (s *Store) Restore(ctx context.Context) (*Restore, error) {
-	last, err := s.rows.lastDatabaseEntry(ctx)
+	last, err := lastDatabaseEntry(ctx, s.rows)
 	if last == nil || last.Action != actionRestore {
 		return nil, err
 	}
@@ -134,8 +116,8 @@ func (s *Store) Restore(ctx context.Context) (*Restore, error) {
 
 // AcknowledgeRestore records that somebody has reviewed the latest loss, or returns quota.ErrNotFound.
 func (s *Store) AcknowledgeRestore(ctx context.Context, actor, message string) error {
-	return s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
-		last, err := rows.lastDatabaseEntry(ctx)
+	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+		last, err := lastDatabaseEntry(ctx, rows)
 		if err == nil && (last == nil || last.Action != actionRestore) {
 			err = fmt.Errorf("%w: there is no restore to acknowledge", quota.ErrNotFound)
 		}
@@ -143,8 +125,9 @@ func (s *Store) AcknowledgeRestore(ctx context.Context, actor, message string) e
 	})
 }
 
-func (h restorableHistory) lastDatabaseEntry(ctx context.Context) (*AuditEntry, error) {
-	entries, err := h.rows.AuditEntries(ctx, AuditQuery{Kinds: []string{AuditDatabase}, Limit: 1})
+// lastDatabaseEntry returns the newest entry of kind AuditDatabase, or nil.
+func lastDatabaseEntry(ctx context.Context, rows Backend) (*AuditEntry, error) {
+	entries, err := rows.AuditEntries(ctx, AuditQuery{Kinds: []string{AuditDatabase}, Limit: 1})
 	if len(entries) == 0 {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func (s *Store) AdoptKeys(ctx context.Context) error {
 		return err
 	}
 	next := Revision{Number: newest.Number + 1, Author: "weir", Message: "all servers have the new defaults for keys and routes", Time: now()}
-	err = s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+	err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 		return nil, rows.AddRevision(ctx, next.startKeys(policies), text)
 	})
 	if errors.Is(err, quota.ErrConflict) { // somebody was faster; the next call looks at their revision
@@ -114,7 +114,7 @@ func (s *Store) sealOverrides(ctx context.Context, set quota.Set) error {
 		return p == nil || len(p.Key) != len(o.Key) || slices.Equal(p.SealedKey(o.Key), o.Key)
 	})
 	for batch := range slices.Chunk(overrides, paging.Default) {
-		err := s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) { return nil, sealBatch(ctx, rows, set, batch) })
+		err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return nil, sealBatch(ctx, rows, set, batch) })
 		if err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (s *Store) sealOverrides(ctx context.Context, set quota.Set) error {
 
 // sealBatch moves overrides to their sealed keys. Readers index both forms alike, so they need not hear of the
 // removal, and its row, which holds the secret, is dropped at once.
-func sealBatch(ctx context.Context, rows *completeBackend, set quota.Set, batch []quota.Override) error {
+func sealBatch(ctx context.Context, rows Backend, set quota.Set, batch []quota.Override) error {
 	forgotten := now().Add(-remember)
 	for _, o := range batch {
 		stored, err := readLayers(ctx, rows, o.Policy, o.Key)

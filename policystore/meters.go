@@ -215,7 +215,7 @@ func unitName(unit string) string {
 }
 
 // putMeterSchedules stores schedules that were planned for a revision, or returns errStale if there is a newer one.
-func putMeterSchedules(ctx context.Context, rows *completeBackend, revision int64, list []quota.Schedule) error {
+func putMeterSchedules(ctx context.Context, rows Backend, revision int64, list []quota.Schedule) error {
 	if len(list) == 0 {
 		return nil
 	}

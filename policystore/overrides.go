@@ -66,7 +66,7 @@ func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove Ove
 	for {
 		e, err := s.planOverride(ctx, set, o, remove)
 		if err == nil {
-			err = s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) { return e.save(ctx, rows) })
+			err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return e.save(ctx, rows) })
 		}
 		if err == nil {
 			s.Wake()
@@ -91,15 +91,13 @@ func (s *Store) planOverride(ctx context.Context, set quota.Set, o quota.Overrid
 	if e.before, err = readLayers(ctx, s.rows, o.Policy, o.Key); err != nil {
 		return nil, err
 	}
-	switch {
-	case o.Numbers == nil:
-		if e.after = e.before.without(remove); e.after == e.before {
+	if o.Numbers != nil {
+		e.after = e.before.with(e.policy, o)
+	} else {
+		e.after = e.before.without(remove)
+		if e.after == e.before {
 			return nil, quota.ErrNotFound
 		}
-	case s.rows.keepsSchedules:
-		e.after = e.before.with(e.policy, o)
-	default:
-		e.after = layersOf(&o)
 	}
 	if s.usage != nil && isQuotaKey(e.policy, o.Key) && (e.before.namesCalendar() || e.after.namesCalendar()) {
 		e.calendar, err = s.reschedule(ctx, quotasByMeter(set.Policies)[e.policy.MeterName()], e)
@@ -111,7 +109,7 @@ func isQuotaKey(p *quota.Policy, key []string) bool {
 	return p != nil && p.Algorithm == quota.Quota && len(p.Key) == len(key)
 }
 
-func readLayers(ctx context.Context, rows *completeBackend, policy string, key []string) (layers, error) {
+func readLayers(ctx context.Context, rows Backend, policy string, key []string) (layers, error) {
 	found, err := rows.FindOverrides(ctx, now(), OverrideQuery{Policy: policy, Key: key, Limit: 1})
 	if len(found) == 0 || found[0].Policy != policy || !slices.Equal(found[0].Key, key) {
 		return layers{}, err
@@ -119,7 +117,7 @@ func readLayers(ctx context.Context, rows *completeBackend, policy string, key [
 	return layersOf(&found[0]), err
 }
 
-func (e *overrideEdit) save(ctx context.Context, rows *completeBackend) ([]AuditEntry, error) {
+func (e *overrideEdit) save(ctx context.Context, rows Backend) ([]AuditEntry, error) {
 	current, err := readLayers(ctx, rows, e.Policy, e.Key)
 	if err != nil {
 		return nil, err

@@ -31,8 +31,7 @@ import (
 )
 
 // Backend keeps rows. Each method is one atomic step, so none needs a transaction
-// or a session of its caller. An override is in force when it has numbers and
-// expires later, or never.
+// or a session of its caller. An override is in force for as long as Override.InForce returns one.
 type Backend interface {
 	// AddRevision returns quota.ErrConflict when the number is taken. Policies are JSON.
 	AddRevision(ctx context.Context, r Revision, policies []byte) error
@@ -40,6 +39,10 @@ type Backend interface {
 	Revisions(ctx context.Context, before int64, limit int) ([]Revision, error)
 	// Policies of a revision that exists.
 	Policies(ctx context.Context, revision int64) ([]byte, error)
+	// PastQuotas visits every revision, newest first, with a JSON array of at least its quotas.
+	PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error
+	// Fills holds the generations of filled rate limits.
+	Fills() fill.Rows
 
 	// PutOverride stores an override at the next position. Positions become visible
 	// in their order. One without numbers takes the place of one that is in force
@@ -47,6 +50,8 @@ type Backend interface {
 	PutOverride(ctx context.Context, o quota.Override) error
 	// Overrides lists those in force now by policy and key, behind after; of all policies when policy is empty.
 	Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error)
+	// FindOverrides lists at most q.Limit overrides in force, by policy and key.
+	FindOverrides(ctx context.Context, now time.Time, q OverrideQuery) ([]quota.Override, error)
 	// ChangedOverrides lists all behind a position, expired ones too, and says the last one's position.
 	ChangedOverrides(ctx context.Context, after int64) (list []quota.Override, position int64, err error)
 	// DropOverrides forgets those that expired before a time.
@@ -58,6 +63,11 @@ type Backend interface {
 	Tokens(ctx context.Context) ([]Token, error)
 	// DeleteToken returns quota.ErrNotFound when there is none.
 	DeleteToken(ctx context.Context, name string) error
+
+	AuditBackend
+	HistoryBackend
+	RegionBackend
+	ScheduleBackend
 }
 
 // Revision is one committed state of the whole set.
@@ -72,8 +82,7 @@ type Revision struct {
 
 // Store keeps policies. All its methods may run concurrently, in many processes over one backend.
 type Store struct {
-	fills fill.Rows
-	rows  *completeBackend
+	rows Backend
 
 	// usage and upgraded are nil without ProtectUsage.
 	usage    Usage
@@ -91,7 +100,7 @@ type Store struct {
 
 // New returns a store over a backend.
 func New(rows Backend) *Store {
-	return &Store{fills: fillsOf(rows), rows: complete(rows), changed: make(chan struct{}), revisions: newRevisionCache()}
+	return &Store{rows: rows, changed: make(chan struct{}), revisions: newRevisionCache()}
 }
 
 // Change is what Apply does to the newest set.
@@ -182,11 +191,11 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 			return Applied{}, err
 		}
 		done.Revision = next
-		err = s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+		err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 			if err := putMeterSchedules(ctx, rows, newest.Number, meters.schedules); err != nil {
 				return nil, err
 			}
-			filled, err := addFills(ctx, rows.Backend, next, fills.Policies)
+			filled, err := addFills(ctx, rows, next, fills.Policies)
 			if err != nil {
 				return nil, err
 			}

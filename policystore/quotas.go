@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -66,34 +65,11 @@ func (s *Store) setAt(ctx context.Context, at time.Time) (quota.Set, error) {
 
 // closePeriods precedes a change of an override, which IndexAt could not look behind.
 func (s *Store) closePeriods(ctx context.Context, p *quota.Policy, key []string) error {
-	closer, closes := s.usage.(optional.PeriodCloser)
-	if !closes || !isQuotaKey(p, key) {
+	if s.usage == nil || !isQuotaKey(p, key) {
 		return nil
 	}
 	if p.Former.Rules != 0 { // the subject's rows may have a former name
-		return closer.CloseSubject(ctx, p.MeterName(), nil)
+		return s.usage.CloseSubject(ctx, p.MeterName(), nil)
 	}
-	return closer.CloseSubject(ctx, p.MeterName(), p.Customer(keyAttributes(p, key)))
-}
-
-// revisionScanner reads the revisions one by one.
-type revisionScanner struct{ rows Backend }
-
-func (s revisionScanner) PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error {
-	for before := int64(math.MaxInt64); ; {
-		list, err := s.rows.Revisions(ctx, before, paging.Max)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		for _, r := range list {
-			text, err := s.rows.Policies(ctx, r.Number)
-			if err != nil {
-				return err
-			}
-			if err := visit(r, text); err != nil {
-				return err
-			}
-			before = r.Number
-		}
-	}
+	return s.usage.CloseSubject(ctx, p.MeterName(), p.Customer(keyAttributes(p, key)))
 }

@@ -19,7 +19,7 @@ type Region struct {
 	RollCalls int64
 }
 
-// RegionBackend is a Backend that keeps the region list. Over any other backend the list stays empty.
+// RegionBackend is the part of a Backend that keeps the region list.
 type RegionBackend interface {
 	// Regions lists all by name.
 	Regions(ctx context.Context) ([]Region, error)
@@ -78,9 +78,6 @@ func RegionStates(regions []Region) quota.RegionList {
 
 // RegisterRegion makes the region of a reporting node active if it is new or was removed.
 func (s *Store) RegisterRegion(ctx context.Context, name, node string) error {
-	if !s.rows.keepsRegions {
-		return nil
-	}
 	listed := func(regions []Region) bool { return slices.Contains(RegionStates(regions).Expected(), name) }
 	// Nearly every report ends here, without the lock.
 	if regions, err := s.Regions(ctx); err != nil || listed(regions) {
@@ -140,10 +137,7 @@ func (s *Store) RollCall(ctx context.Context, name string) error {
 
 // changeRegions runs an audited change on the current list.
 func (s *Store) changeRegions(ctx context.Context, change func(RegionBackend, []Region) ([]AuditEntry, error)) error {
-	err := s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
-		if !rows.keepsRegions {
-			return nil, errNoRegionList
-		}
+	err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 		regions, err := rows.Regions(ctx)
 		if err != nil {
 			return nil, err

@@ -6,17 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirhq/weir/internal/control/calendar"
 	"github.com/weirhq/weir/quota"
 )
 
 // errStale restarts a change that was planned for rows that have changed since.
 var errStale = errors.New("the rows have changed")
 
-// ScheduleBackend is an AuditBackend that keeps schedules and Override.Standing. It lists
-// and keeps an override for as long as Override.InForce returns one. Over any other
-// backend, a key has one override and a new calendar applies at once.
+// ScheduleBackend is the part of a Backend that keeps schedules.
 type ScheduleBackend interface {
-	AuditBackend
 	// PutSchedule stores a schedule at the next position. Within Audited, it may precede the change's one write.
 	PutSchedule(ctx context.Context, s quota.Schedule) error
 	// Schedule returns nil when the meter has none with this key.
@@ -25,7 +23,7 @@ type ScheduleBackend interface {
 	ChangedSchedules(ctx context.Context, after int64) (list []quota.Schedule, position int64, err error)
 }
 
-// Usage tells a Store what a change would affect. *usage.Ledger implements it.
+// Usage tells a Store what a change would affect.
 type Usage interface {
 	// LastPolicy returns the policy of a customer's latest reported check or grant on a meter.
 	LastPolicy(ctx context.Context, meter string, customer []string) (policy string, found bool, err error)
@@ -33,15 +31,16 @@ type Usage interface {
 	Unused(ctx context.Context, accounts []quota.Account) bool
 	// MeterUsage summarises what was reported for a meter.
 	MeterUsage(ctx context.Context, meter string) (MeterUsage, error)
+	// CloseSubject stores what a subject's ended periods include, before an override changes.
+	CloseSubject(ctx context.Context, meter string, customer []string) error
+	calendar.UseReader
 }
 
 // ProtectUsage makes the store schedule new calendars so that periods never overlap, and
 // refuse to mix units on a meter. Readers must then follow ChangedSchedules. upgraded
 // returns an error while a process runs that does not. Call it before the first change.
 func (s *Store) ProtectUsage(u Usage, upgraded func() error) {
-	if s.rows.keepsSchedules {
-		s.usage, s.upgraded = u, upgraded
-	}
+	s.usage, s.upgraded = u, upgraded
 }
 
 // ChangedSchedules lists the schedules that changed after a position, and says the position to go

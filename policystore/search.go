@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
@@ -38,12 +37,6 @@ func (q *OverrideQuery) finds(value string) bool {
 		return keyhash.OfStored(value) == keyhash.OfStored(q.Search)
 	}
 	return strings.Contains(value, q.Search)
-}
-
-// OverrideFinder is a Backend that filters overrides itself. A Store reads through those of any other backend.
-type OverrideFinder interface {
-	// FindOverrides lists at most q.Limit overrides in force, by policy and key.
-	FindOverrides(ctx context.Context, now time.Time, q OverrideQuery) ([]quota.Override, error)
 }
 
 // FindOverrides lists one page of overrides by policy and key, and reports whether more match.

@@ -96,7 +96,7 @@ func (s *Store) createToken(ctx context.Context, actor string, t Token, bootstra
 	if err != nil {
 		return "", err
 	}
-	if err := s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 		tokens, err := rows.Tokens(ctx)
 		switch {
 		case err != nil:
@@ -136,7 +136,7 @@ func (t Token) validate() error {
 func (s *Store) Tokens(ctx context.Context) ([]Token, error) { return listTokens(ctx, s.rows) }
 
 // listTokens treats an expiry that JSON cannot express, which earlier versions accepted, as none.
-func listTokens(ctx context.Context, rows *completeBackend) ([]Token, error) {
+func listTokens(ctx context.Context, rows Backend) ([]Token, error) {
 	tokens, err := rows.Tokens(ctx)
 	for i, t := range tokens {
 		if t.Expires.Year() > lastYear {
@@ -154,7 +154,7 @@ func (s *Store) RevokeToken(ctx context.Context, name string) error {
 // RevokeTokenAs is RevokeToken with an actor for the audit log.
 func (s *Store) RevokeTokenAs(ctx context.Context, actor, name string) error {
 	defer s.Wake()
-	return s.audited(ctx, func(rows *completeBackend) ([]AuditEntry, error) {
+	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
 		tokens, err := listTokens(ctx, rows)
 		if err != nil {
 			return nil, err

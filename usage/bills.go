@@ -116,3 +116,8 @@ func (b billRows) Send(ctx context.Context, u quota.Usage) []string {
 func (b billRows) Quotas(ctx context.Context, meter string, attributes map[string]string) ([]quota.Limit, error) {
 	return b.index.onMeter(ctx, b.policies, meter, attributes)
 }
+
+// CloseSubject calls that of Bills.
+func (l *Ledger) CloseSubject(ctx context.Context, meter string, customer []string) error {
+	return l.bills.CloseSubject(ctx, meter, customer)
+}

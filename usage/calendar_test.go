@@ -33,6 +33,11 @@ type business struct {
 	unreported    quota.Record // in the region
 }
 
+// RecentUse finds no calendar that a restore has lost.
+func (*business) RecentUse(context.Context, []quota.Account) ([]quota.Account, error) {
+	return nil, nil
+}
+
 func runBusiness(t *testing.T, test func(*testing.T, *business)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
@@ -40,7 +45,7 @@ func runBusiness(t *testing.T, test func(*testing.T, *business)) {
 		b := &business{t: t, rows: memory.New()}
 		b.store = policystore.New(b.rows)
 		b.Ledger = usage.New(usage.Config{Store: usage.NewMemory(), Policies: b.store, Regions: b})
-		b.store.ProtectUsage(b.Ledger, func() error { return b.older })
+		b.store.ProtectUsage(b, func() error { return b.older })
 		b.apply(twoPlans(quota.Calendar{Period: quota.PeriodMonth})...)
 		test(t, b)
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/quota"
@@ -201,10 +200,7 @@ func testDeliveryFailure(t *testing.T, f *fixture) {
 	assert.WithinDuration(t, first, failure().Since, time.Minute)
 	assert.Contains(t, failure().Cause, "status 401")
 
-	deliverer := f
-	if _, shared := f.store.(optional.SharedOutbox); shared {
-		deliverer = setup(t, f.store)
-	}
+	deliverer := setup(t, f.store)
 	require.Len(t, deliverer.deliver(first.Add(2*time.Hour), http.StatusOK), 1)
 	assert.Nil(t, failure())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 )
 
@@ -25,23 +24,18 @@ func (l *Ledger) noteAttempt(e Event, now time.Time, err error) {
 // probeReceiver retries one failed event without its backoff. A coordinator that has just started
 // would otherwise not know for up to an hour that the webhook fails. Claimed events are left alone.
 func (l *Ledger) probeReceiver(ctx context.Context, now time.Time) error {
-	outbox, shared := l.store.Store.(optional.SharedOutbox)
-	if !shared {
-		return nil
-	}
-	return outbox.HastenRetry(ctx, now, now.Add(2*claimDuration))
+	return l.store.HastenRetry(ctx, now, now.Add(2*claimDuration))
 }
 
 // DeliveryFailure returns nil unless this coordinator's last delivery failed, and no other has
 // delivered that event since. It is for Weir's own use.
 func (l *Ledger) DeliveryFailure(ctx context.Context) (*report.DeliveryFailure, error) {
 	failure := l.failure.Load()
-	outbox, shared := l.store.Store.(optional.SharedOutbox)
-	if failure == nil || !shared {
-		return failure, nil
+	if failure == nil {
+		return nil, nil //nolint:nilnil // deliveries succeed
 	}
 
-	pending, err := outbox.EventPending(ctx, failure.Event)
+	pending, err := l.store.EventPending(ctx, failure.Event)
 	if err == nil && !pending {
 		l.failure.CompareAndSwap(failure, nil)
 	}

@@ -52,7 +52,6 @@ type Config struct {
 	// Retention is how long an entry is kept after its period ends. Without one, nothing is deleted.
 	Retention time.Duration
 	// HourlyRetention and DailyRetention, if set, delete the entries of hours and of days sooner.
-	// They need a Store with the Delete method of Memory.
 	HourlyRetention, DailyRetention time.Duration
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
@@ -60,7 +59,7 @@ type Config struct {
 
 // Ledger keeps usage. Its methods may run concurrently.
 type Ledger struct {
-	store     completeStore
+	store     Store
 	policies  *policystore.Store
 	index     indexCache
 	bills     *bill.Book
@@ -88,7 +87,7 @@ func New(c Config) *Ledger {
 		c.Regions = noRegions{}
 	}
 	l := &Ledger{
-		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, failure: &atomic.Pointer[report.DeliveryFailure]{}, merged: &atomic.Int64{},
+		store: c.Store, policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, failure: &atomic.Pointer[report.DeliveryFailure]{}, merged: &atomic.Int64{},
 		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, silentSince: &sync.Map{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}

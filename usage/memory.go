@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/optional"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -19,13 +19,12 @@ type Memory struct {
 	grants  map[string]Grant
 	topUps  map[string]TopUp // by digest and key
 	events  map[string]Event
+
+	backlogs report.MemoryBacklogs
+	noCheckpoints
 }
 
-var (
-	_ TopUpStore            = (*Memory)(nil)
-	_ Sweeper               = (*Memory)(nil)
-	_ optional.UsageDeleter = (*Memory)(nil)
-)
+var _ Store = (*Memory)(nil)
 
 // NewMemory returns an empty store.
 func NewMemory() *Memory {
@@ -168,7 +167,7 @@ func (m *Memory) SaveGrant(_ context.Context, g Grant, e Entry) error {
 	return nil
 }
 
-// TopUp implements TopUpStore.
+// TopUp implements GrantStore.
 func (m *Memory) TopUp(_ context.Context, digest string) (TopUp, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,7 +179,7 @@ func (m *Memory) TopUp(_ context.Context, digest string) (TopUp, error) {
 	return TopUp{}, quota.ErrNotFound
 }
 
-// TopUps implements TopUpStore.
+// TopUps implements GrantStore.
 func (m *Memory) TopUps(_ context.Context, key string) ([]TopUp, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -191,7 +190,7 @@ func (m *Memory) TopUps(_ context.Context, key string) ([]TopUp, error) {
 	return slices.DeleteFunc(all, func(t TopUp) bool { return t.Key != key }), nil
 }
 
-// SaveTopUps implements TopUpStore.
+// SaveTopUps implements GrantStore.
 func (m *Memory) SaveTopUps(_ context.Context, topUps []TopUp, e Entry) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -205,7 +204,7 @@ func (m *Memory) SaveTopUps(_ context.Context, topUps []TopUp, e Entry) error {
 	return nil
 }
 
-// Sweep implements Sweeper.
+// Sweep implements EntryStore.
 func (m *Memory) Sweep(_ context.Context, dueBefore time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -264,4 +263,41 @@ func (m *Memory) DeleteEvent(_ context.Context, id string) error {
 	defer m.mu.Unlock()
 	delete(m.events, id)
 	return nil
+}
+
+// EventPending implements Outbox.
+func (m *Memory) EventPending(_ context.Context, id string) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e, known := m.events[id]
+	return known && !e.Finished, nil
+}
+
+// HastenRetry does nothing, because no earlier process has left a failed event in memory.
+func (*Memory) HastenRetry(context.Context, time.Time, time.Time) error { return nil }
+
+// Backlogs implements Store.
+func (m *Memory) Backlogs() report.BacklogStore { return &m.backlogs }
+
+// noCheckpoints is for a store that never goes back in time, and so needs no recovery.
+type noCheckpoints struct{}
+
+func (noCheckpoints) AddCheckpoint(context.Context, string) (time.Time, error) {
+	return time.Time{}, nil
+}
+
+func (noCheckpoints) VerifyCheckpoints(context.Context, string, []time.Time) (bool, error) {
+	return false, nil
+}
+
+func (noCheckpoints) LatestCheckpoints(context.Context) (map[string]time.Time, error) {
+	return map[string]time.Time{}, nil
+}
+
+func (noCheckpoints) PruneCheckpoints(context.Context) error { return nil }
+
+func (noCheckpoints) Recoveries(context.Context) ([]Recovery, error) { return nil, nil }
+
+func (noCheckpoints) ClaimRecovery(context.Context, Claim, time.Duration) (time.Time, error) {
+	return time.Time{}, nil
 }

@@ -22,7 +22,7 @@ const (
 	abandonRecovery = time.Hour
 )
 
-// CheckpointStore is a further interface of a Store that can go back in time. It takes all times from its own clock.
+// CheckpointStore is the part of a Store that notices when it has gone back in time. It takes all times from its own clock.
 type CheckpointStore interface {
 	// AddCheckpoint records and returns a checkpoint.
 	AddCheckpoint(ctx context.Context, region string) (time.Time, error)

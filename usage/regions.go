@@ -100,3 +100,12 @@ func (l *Ledger) refresh(ctx context.Context, accounts ...quota.Account) error {
 	_, err = l.record(ctx, slices.DeleteFunc(slices.Concat(reports...), malformed))
 	return err
 }
+
+// noRegions is for a ledger that reaches no region.
+type noRegions struct{}
+
+func (noRegions) Regions() []string { return nil }
+
+func (noRegions) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
+	return quota.Record{}, quota.ErrUnavailable
+}

@@ -96,7 +96,7 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 				return nil, err
 			}
 		}
-		if l.store.keepsTopUps && len(returned[key]) > 0 {
+		if len(returned[key]) > 0 {
 			if merged[key], err = saveTopUps(ctx, l.store, returned[key], e); err != nil {
 				return nil, err
 			}

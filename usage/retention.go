@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -74,10 +72,6 @@ func (l *Ledger) prune(ctx context.Context, now time.Time) (err error) {
 
 // pruneKind deletes the old entries of one kind of period, whose labels sort together.
 func (l *Ledger) pruneKind(ctx context.Context, kind string, endedBefore time.Time) error {
-	store, ok := l.store.Store.(optional.UsageDeleter)
-	if !ok {
-		return fmt.Errorf("%w: a retention for each %s needs a store with a Delete method", errors.ErrUnsupported, kind)
-	}
 	prefix := kind + ":"
 	q := Query{Filter: Filter{EndsBefore: endedBefore}, Order: OldestFirst, After: &Cursor{Period: prefix}, Limit: paging.Max}
 	for {
@@ -92,7 +86,7 @@ func (l *Ledger) pruneKind(ctx context.Context, kind string, endedBefore time.Ti
 				q.After = cursorOf(e)
 			}
 		}
-		if err := store.Delete(ctx, keys); err != nil || len(keys) < q.Limit {
+		if err := l.store.Delete(ctx, keys); err != nil || len(keys) < q.Limit {
 			return err
 		}
 	}

@@ -3,6 +3,8 @@ package usage
 import (
 	"context"
 	"time"
+
+	"github.com/weirhq/weir/internal/model/report"
 )
 
 // Store keeps the rows of a Ledger. It holds no rules, and no lock between calls.
@@ -10,6 +12,9 @@ type Store interface {
 	EntryStore
 	GrantStore
 	Outbox
+	CheckpointStore
+	// Backlogs tells all coordinators how far each node's reports are behind.
+	Backlogs() report.BacklogStore
 }
 
 // EntryStore keeps entries by their account's key.
@@ -23,6 +28,11 @@ type EntryStore interface {
 	Find(ctx context.Context, q Query) ([]Entry, error)
 	// Prune deletes the entries whose period ended before a time, with their grants and events.
 	Prune(ctx context.Context, endedBefore time.Time) error
+	// Delete removes single entries in the same way.
+	Delete(ctx context.Context, keys []string) error
+	// Sweep deletes the entries without usage or grant, which older versions stored,
+	// and the events without an entry that were last due before a time.
+	Sweep(ctx context.Context, dueBefore time.Time) error
 }
 
 // GrantStore remembers grants by id.
@@ -32,10 +42,6 @@ type GrantStore interface {
 	// SaveGrant stores a grant and the entry that includes it, or neither. It returns
 	// quota.ErrConflict if the id is taken or Save would leave the entry out.
 	SaveGrant(ctx context.Context, g Grant, e Entry) error
-}
-
-// TopUpStore is a further interface of a Store. It lets a Ledger withdraw grants, and take back those that a restore lost.
-type TopUpStore interface {
 	// TopUp returns what SaveTopUps stored under a digest, or quota.ErrNotFound.
 	TopUp(ctx context.Context, digest string) (TopUp, error)
 	// TopUps returns what SaveGrant and SaveTopUps stored for an entry. A digest can occur twice.
@@ -43,13 +49,6 @@ type TopUpStore interface {
 	// SaveTopUps stores an entry and distinct top-ups of it, or neither. A withdrawn top-up
 	// stays withdrawn. It returns quota.ErrConflict if Save would leave the entry out.
 	SaveTopUps(ctx context.Context, topUps []TopUp, e Entry) error
-}
-
-// Sweeper is a further interface of a Store.
-type Sweeper interface {
-	// Sweep deletes the entries without usage or grant, which older versions stored,
-	// and the events without an entry that were last due before a time.
-	Sweep(ctx context.Context, dueBefore time.Time) error
 }
 
 // Outbox keeps events until they are delivered.
@@ -63,6 +62,10 @@ type Outbox interface {
 	UpdateEvent(ctx context.Context, e Event) error
 	// DeleteEvent forgets an event, so that it can be added again.
 	DeleteEvent(ctx context.Context, id string) error
+	// EventPending reports whether an event exists and is not finished.
+	EventPending(ctx context.Context, id string) (bool, error)
+	// HastenRetry makes one failed event due now, if one is due after a time.
+	HastenRetry(ctx context.Context, now, after time.Time) error
 }
 
 // Filter selects the entries that meet all of its non-zero fields.

@@ -65,7 +65,7 @@ func unlisted(u quota.Usage, stored quota.Record) (found []TopUp) {
 
 // saveTopUps stores an entry with grants that the store may have lost. Copies that were granted
 // to separately each lack a part, so the sums rise to those of all known ids.
-func saveTopUps(ctx context.Context, store TopUpStore, found []TopUp, e Entry) (Entry, error) {
+func saveTopUps(ctx context.Context, store GrantStore, found []TopUp, e Entry) (Entry, error) {
 	known, err := store.TopUps(ctx, e.Account.Key)
 	if err != nil {
 		return e, err

@@ -18,7 +18,7 @@ func (l *Ledger) Backlogs() report.BacklogLedger { return l.gaps }
 
 func (l *Ledger) newTracker() *gaps.Tracker {
 	return gaps.New(gaps.Config{
-		Store: l.store.backlogs, Policies: l.policies, Regions: l.regions.Regions, Checkpoints: l.verifiedCheckpoints, Open: l.metrics.gaps,
+		Store: l.store.Backlogs(), Policies: l.policies, Regions: l.regions.Regions, Checkpoints: l.verifiedCheckpoints, Open: l.metrics.gaps,
 		Meters: func(ctx context.Context) (map[string]*quota.Policy, error) {
 			set, err := l.policies.Newest(ctx)
 			return meters(set), err
@@ -47,7 +47,7 @@ func (l *Ledger) verifiedCheckpoints(ctx context.Context) (map[string]time.Time,
 }
 
 func (l *Ledger) pruneBacklogs(ctx context.Context, now time.Time) error {
-	return l.store.backlogs.PruneBacklogs(ctx, now.Add(-backlogLife))
+	return l.store.Backlogs().PruneBacklogs(ctx, now.Add(-backlogLife))
 }
 
 func (f Filter) selection() gaps.Selection {

@@ -72,9 +72,6 @@ func (l *Ledger) Withdraw(ctx context.Context, r WithdrawRequest) (WithdrawResul
 }
 
 func (l *Ledger) markWithdrawn(ctx context.Context, g Grant) (e Entry, duplicate bool, err error) {
-	if !l.store.keepsTopUps {
-		return e, false, errNoTopUps
-	}
 	// The entry is read first, so that its version also guards the grant's state.
 	if e, err = l.load(ctx, g.Key); err != nil {
 		return e, false, err

@@ -1,7 +1,6 @@
 package usage_test
 
 import (
-	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -121,23 +120,4 @@ func TestARemovedRegionIsNotPending(t *testing.T) {
 	after, err := f.grant("2", "credits", "acme", 5)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"ap", "eu"}, {"eu"}}, [][]string{before.PendingRegions, after.PendingRegions})
-}
-
-// A store that has only the methods of Store keeps working.
-func TestMinimalStore(t *testing.T) {
-	f := setup(t, struct{ usage.Store }{usage.NewMemory()})
-	for _, duplicate := range []bool{false, true} {
-		result, err := f.grant("order", "credits", "acme", 5)
-		require.NoError(t, err)
-		require.Equal(t, duplicate, result.Duplicate)
-	}
-	_, err := f.Withdraw(t.Context(), usage.WithdrawRequest{ID: "order"})
-	require.ErrorIs(t, err, errors.ErrUnsupported)
-
-	u := f.spent("credits", "acme", 3)
-	u.Record.Grants = map[string]quota.Grant{"unlisted": {Amount: 1, At: f.now}}
-	checkpoint, err := f.Checkpointed(t.Context(), "us", []time.Time{f.now}, func() error { f.report(u); return nil })
-	require.NoError(t, err)
-	require.Zero(t, checkpoint)
-	require.EqualValues(t, 3, f.history("acme")[0].Used)
 }

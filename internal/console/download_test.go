@@ -15,16 +15,11 @@ import (
 )
 
 // silentRegion is a usage store to which the only region last reported an hour ago.
-type silentRegion struct {
-	usage.Store
-	usage.CheckpointStore
-}
+type silentRegion struct{ usage.Store }
 
 func (silentRegion) LatestCheckpoints(context.Context) (map[string]time.Time, error) {
 	return map[string]time.Time{"a": time.Now().Add(-time.Hour)}, nil
 }
-
-func (silentRegion) Recoveries(context.Context) ([]usage.Recovery, error) { return nil, nil }
 
 func (silentRegion) Regions() []string { return []string{"a"} }
 

@@ -25,7 +25,6 @@ import (
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -69,12 +68,10 @@ type Stores struct {
 	roster fleet.Roster
 }
 
-// protectedUsage lets overrides find the usage of a calendar that a restore has lost, and close
-// periods.
+// protectedUsage lets overrides find the usage of a calendar that a restore has lost.
 type protectedUsage struct {
-	policystore.Usage
+	*usage.Ledger
 	calendar.UseReader
-	optional.PeriodCloser
 }
 
 // New builds the stores. It reads nothing and starts nothing.
@@ -104,7 +101,7 @@ func New(c Config) *Stores {
 	if rows.TopUps != nil {
 		ledger.Bills().UseTopUps(rows.TopUps)
 	}
-	store.ProtectUsage(protectedUsage{ledger, directory, ledger.Bills()}, supported(wire.FeatureSchedules))
+	store.ProtectUsage(protectedUsage{ledger, directory}, supported(wire.FeatureSchedules))
 	store.GateKeys(supported(wire.FeatureKeyDefaults))
 	store.UseCalendars(directory.Schedule)
 	ledger.GateWithdrawals(supported(wire.FeatureWithdrawals))

@@ -8,8 +8,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-var _ policystore.AuditBackend = (*Backend)(nil)
-
 // auditLog has a lock of its own, which is held while a change takes the backend's.
 type auditLog struct {
 	mu      sync.Mutex

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -36,11 +35,7 @@ type override struct {
 	position int64
 }
 
-var (
-	_ policystore.Backend        = (*Backend)(nil)
-	_ policystore.OverrideFinder = (*Backend)(nil)
-	_ optional.FillBackend       = (*Backend)(nil)
-)
+var _ policystore.Backend = (*Backend)(nil)
 
 // New returns an empty backend.
 func New() *Backend {
@@ -76,6 +71,29 @@ func (b *Backend) Policies(_ context.Context, revision int64) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.policies[revision-1], nil
+}
+
+// PastQuotas visits every revision with all its policies, newest first.
+func (b *Backend) PastQuotas(_ context.Context, visit func(policystore.Revision, []byte) error) error {
+	b.mu.Lock()
+	revisions := b.revisions // only appended to
+	policies := b.policies
+	b.mu.Unlock()
+
+	for i, r := range slices.Backward(revisions) {
+		if err := visit(r, policies[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Head never moves, because memory is never restored.
+func (*Backend) Head(context.Context) (policystore.Head, error) { return policystore.Head{}, nil }
+
+// Lost is never true.
+func (*Backend) Lost(context.Context, policystore.Position) (lost bool, kept time.Time, err error) {
+	return false, time.Time{}, nil
 }
 
 // PutOverride stores an override at the next position.

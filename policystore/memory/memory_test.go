@@ -29,8 +29,3 @@ func TestADatabaseThatBeganAnew(t *testing.T) {
 		assert.Equal(t, id, set.Policies[0].ID)
 	}
 }
-
-// A backend that has only the methods of Backend keeps working.
-func TestMinimalBackend(t *testing.T) {
-	storetest.Run(t, func(*testing.T) policystore.Backend { return struct{ policystore.Backend }{memory.New()} })
-}

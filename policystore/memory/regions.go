@@ -9,8 +9,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-var _ policystore.RegionBackend = (*Backend)(nil)
-
 // Regions lists all by name.
 func (b *Backend) Regions(context.Context) ([]policystore.Region, error) {
 	b.mu.Lock()

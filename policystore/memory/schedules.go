@@ -3,11 +3,8 @@ package memory
 import (
 	"context"
 
-	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
-
-var _ policystore.ScheduleBackend = (*Backend)(nil)
 
 type scheduleID struct{ meter, key string }
 

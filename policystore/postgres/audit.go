@@ -9,8 +9,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-var _ policystore.AuditBackend = (*Backend)(nil)
-
 // Audited runs a change and appends its entries in one transaction.
 func (b *Backend) Audited(ctx context.Context, change func(policystore.Backend) ([]policystore.AuditEntry, error)) error {
 	return pgtx.Run(ctx, b.pool, pgtx.AuditLock, func(tx pgx.Tx) ([]policystore.AuditEntry, error) {

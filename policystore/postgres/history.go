@@ -11,8 +11,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-var _ policystore.HistoryBackend = (*Backend)(nil)
-
 const (
 	// tokensComplete is pgtx.Complete for one table.
 	tokensComplete = `EXISTS (SELECT FROM pg_constraint WHERE contype = 'p' AND conrelid = 'tokens'::regclass)` //nolint:gosec // no credential

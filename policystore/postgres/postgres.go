@@ -22,7 +22,6 @@ import (
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control/pgtx"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -66,12 +65,7 @@ type statements interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-var (
-	_ policystore.Backend                         = (*Backend)(nil)
-	_ policystore.OverrideFinder                  = (*Backend)(nil)
-	_ optional.FillBackend                        = (*Backend)(nil)
-	_ optional.QuotaHistory[policystore.Revision] = (*Backend)(nil)
-)
+var _ policystore.Backend = (*Backend)(nil)
 
 // New returns a backend over a pool that Open made and the caller closes.
 func New(pool *pgxpool.Pool) *Backend { return newBackend(pool, pool) }

@@ -8,8 +8,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-var _ policystore.RegionBackend = (*Backend)(nil)
-
 // Regions lists all by name.
 func (b *Backend) Regions(ctx context.Context) ([]policystore.Region, error) {
 	return query(ctx, b, pgx.RowToStructByPos[policystore.Region], `SELECT name, state, changed, roll_calls FROM regions ORDER BY name`)

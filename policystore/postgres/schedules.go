@@ -6,11 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
-
-var _ policystore.ScheduleBackend = (*Backend)(nil)
 
 // PutSchedule stores a schedule at the next position.
 func (b *Backend) PutSchedule(ctx context.Context, s quota.Schedule) error {

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"encoding/json"
-	"errors"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,15 +11,6 @@ import (
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
-
-// keepsAudit reports whether a backend has an audit log. A store must say so when it has none.
-func keepsAudit(t *testing.T, rows policystore.Backend) bool {
-	t.Helper()
-	_, keeps := rows.(policystore.AuditBackend)
-	_, _, err := policystore.New(rows).Audit(t.Context(), policystore.AuditQuery{})
-	equal(t, errors.Is(err, errors.ErrUnsupported), !keeps)
-	return keeps
-}
 
 // state shortens a policy or override to its capacity, and a token to its role.
 func state(t *testing.T, text json.RawMessage) string {
@@ -40,9 +30,6 @@ func state(t *testing.T, text json.RawMessage) string {
 }
 
 func audit(t *testing.T, rows policystore.Backend) {
-	if !keepsAudit(t, rows) {
-		return
-	}
 	s := policystore.New(rows)
 	ctx := t.Context()
 	key := []string{"::/64", `o'hara, "x"`}
@@ -94,9 +81,6 @@ func audit(t *testing.T, rows policystore.Backend) {
 
 // Concurrent changes form one chain of before and after, and only one bootstrap wins.
 func auditRaces(t *testing.T, rows policystore.Backend) {
-	if !keepsAudit(t, rows) {
-		return
-	}
 	s, ctx := policystore.New(rows), t.Context()
 	apply(t, s, policystore.Change{Policies: []quota.Policy{policy("a", 1)}})
 	var writers sync.WaitGroup
@@ -120,9 +104,6 @@ func auditRaces(t *testing.T, rows policystore.Backend) {
 }
 
 func auditSecrets(t *testing.T, rows policystore.Backend) {
-	if !keepsAudit(t, rows) {
-		return
-	}
 	s, p := policystore.New(rows), policy("a", 1)
 	p.Key = []string{"tenant", "apiKey"}
 	apply(t, s, policystore.Change{Policies: []quota.Policy{p}})

@@ -28,10 +28,6 @@ func regions(t *testing.T, rows policystore.Backend) {
 		})
 	}
 	nodes.Wait()
-	if _, ok := rows.(policystore.RegionBackend); !ok {
-		expect(quota.RegionList{})
-		return
-	}
 	expect(quota.RegionList{"eu": quota.RegionActive, "us": quota.RegionActive})
 	fails(t, change("ap", quota.RegionDraining), quota.ErrNotFound)
 	fails(t, change("", quota.RegionDraining), quota.ErrInvalid)

@@ -30,10 +30,6 @@ func standingOverrides(t *testing.T, rows policystore.Backend) {
 	}
 	equal(t, s.SetOverride(t.Context(), standing), nil)
 	equal(t, s.SetOverride(t.Context(), temporary), nil)
-	if _, ok := rows.(policystore.ScheduleBackend); !ok {
-		expect(temporary)
-		return
-	}
 	for kind, left := range map[policystore.OverrideKind][]quota.Override{
 		policystore.StandingOverride: {temporary}, policystore.TemporaryOverride: {standing}, policystore.BothOverrides: nil,
 	} {
@@ -99,11 +95,11 @@ func schedules(t *testing.T, rows policystore.Backend) {
 	index, err := s.Index(t.Context())
 	equal(t, err, nil)
 	l, _ := index.Limit("a", nil)
-	if _, ok := rows.(policystore.ScheduleBackend); !ok {
-		equal(t, l.PeriodAt(began).Start.Day(), 10)
-		return
-	}
 	equal(t, len(changed), 1)
 	equal(t, l.PeriodAt(began).Start.Day(), 1)
 	equal(t, l.PeriodAt(began.AddDate(1, 0, 0)).Start.Format("2 15:04"), "9 15:00")
 }
+
+func (allInUse) CloseSubject(context.Context, string, []string) error { return nil }
+
+func (allInUse) RecentUse(context.Context, []quota.Account) ([]quota.Account, error) { return nil, nil }

@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weirhq/weir/internal/control/pgtx"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -55,15 +54,13 @@ func (s *Store) DeleteEvent(ctx context.Context, id string) error {
 	return pgtx.Translate(err)
 }
 
-var _ optional.SharedOutbox = (*Store)(nil)
-
-// EventPending reports whether an event exists and is not finished. It is for Weir's own use.
+// EventPending reports whether an event exists and is not finished.
 func (s *Store) EventPending(ctx context.Context, id string) (pending bool, err error) {
 	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM usage_events WHERE id = $1 AND NOT finished)`, id).Scan(&pending)
 	return pending, pgtx.Translate(err)
 }
 
-// HastenRetry makes one failed event due now, if one is due after a time. It is for Weir's own use.
+// HastenRetry makes one failed event due now, if one is due after a time.
 func (s *Store) HastenRetry(ctx context.Context, now, after time.Time) error {
 	_, err := s.pool.Exec(ctx, `UPDATE usage_events SET due_at = $1 WHERE id = (
 		SELECT id FROM usage_events WHERE NOT finished AND attempts > 0 AND due_at > $2 ORDER BY due_at LIMIT 1 FOR UPDATE SKIP LOCKED)`, now, after)

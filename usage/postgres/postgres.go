@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/weirhq/weir/internal/control/pgtx"
-	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -26,13 +25,7 @@ type Store struct {
 	pool *pgxpool.Pool
 }
 
-var (
-	_ usage.TopUpStore       = (*Store)(nil)
-	_ usage.Sweeper          = (*Store)(nil)
-	_ usage.CheckpointStore  = (*Store)(nil)
-	_ optional.BacklogKeeper = (*Store)(nil)
-	_ optional.UsageDeleter  = (*Store)(nil)
-)
+var _ usage.Store = (*Store)(nil)
 
 // New returns a store over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) *Store {
@@ -117,7 +110,7 @@ func (s *Store) Grant(ctx context.Context, id string) (g usage.Grant, err error)
 	return g, pgtx.Translate(err)
 }
 
-// TopUp implements usage.TopUpStore.
+// TopUp implements usage.GrantStore.
 func (s *Store) TopUp(ctx context.Context, digest string) (usage.TopUp, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT digest, key, amount, withdrawn FROM usage_top_ups WHERE digest = $1 ORDER BY key`, digest)
 	t, err := pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.TopUp])
@@ -127,7 +120,7 @@ func (s *Store) TopUp(ctx context.Context, digest string) (usage.TopUp, error) {
 	return t, pgtx.Translate(err)
 }
 
-// TopUps implements usage.TopUpStore.
+// TopUps implements usage.GrantStore.
 func (s *Store) TopUps(ctx context.Context, key string) ([]usage.TopUp, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT digest, key, amount, withdrawn FROM usage_top_ups WHERE key = $1`, key)
 	topUps, err := pgx.CollectRows(rows, pgx.RowToStructByName[usage.TopUp])
@@ -142,7 +135,7 @@ func (s *Store) TopUps(ctx context.Context, key string) ([]usage.TopUp, error) {
 	return topUps, pgtx.Translate(err)
 }
 
-// SaveTopUps implements usage.TopUpStore.
+// SaveTopUps implements usage.GrantStore.
 func (s *Store) SaveTopUps(ctx context.Context, topUps []usage.TopUp, e usage.Entry) error {
 	var digests []string
 	var amounts []int64

@@ -11,7 +11,7 @@ import (
 	"github.com/weirhq/weir/usage"
 )
 
-// Sweep implements usage.Sweeper. It skips what an earlier sweep has seen and no report can have written since.
+// Sweep implements usage.EntryStore. It skips what an earlier sweep has seen and no report can have written since.
 // An index of unused entries would cover the counts, so every report would have to update all indexes.
 func (s *Store) Sweep(ctx context.Context, dueBefore time.Time) error {
 	const unused = `granted = 0 AND details IS NULL AND writers::text !~ '": ?[1-9]'`

@@ -3,7 +3,6 @@ package bill
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -83,7 +82,7 @@ func (g *Reading) changesBehindCheck(ctx context.Context, v *Verdict, owner *dir
 		return nil, err
 	}
 	byCustomer, err := g.history.overrides()
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store may have no audit log
+	if err != nil {
 		return nil, err
 	}
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/optional"
 )
 
 const (
@@ -15,8 +14,6 @@ const (
 	// longestGrace is the longest time from the end of a period until it is final.
 	longestGrace = 24*time.Hour + reportMargin
 )
-
-var _ optional.PeriodCloser = (*Book)(nil)
 
 // Progress remembers a time before which no ended period gets a planned amount any more.
 type Progress interface {
@@ -49,7 +46,7 @@ func (b *Book) CloseReported(ctx context.Context) error {
 	return b.progress.Advance(ctx, before)
 }
 
-// CloseSubject implements optional.PeriodCloser.
+// CloseSubject stores what a subject's ended periods include, before an override changes.
 func (b *Book) CloseSubject(ctx context.Context, meter string, customer []string) error {
 	return b.closeSelected(ctx, Selection{Meter: meter, Customer: customer}, time.Now())
 }

@@ -2,7 +2,6 @@ package bill
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -58,7 +57,7 @@ func (l *customerLog) walk(ctx context.Context, q policystore.AuditQuery, visit 
 	q.Limit = paging.Max
 	for {
 		entries, more, err := l.store.Audit(ctx, q)
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store may have no audit log
+		if err != nil {
 			return err
 		}
 		for _, e := range entries {

@@ -3,7 +3,6 @@ package bill
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,7 +47,7 @@ func (b *Book) findMistakes(ctx context.Context, h history) (*mistakes, error) {
 	m := &mistakes{history: h, restored: map[rowName]restoredPlan{}}
 	for q := (policystore.AuditQuery{Subject: directory.RaisedSubject, Limit: paging.Max}); ; {
 		entries, more, err := b.policies.Audit(ctx, q)
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store without an audit log has no directory
+		if err != nil {
 			return nil, err
 		}
 		for _, e := range entries {
@@ -143,7 +142,7 @@ func (m *mistakes) hadMore(r *Row, x mistake) (bool, error) {
 	}
 
 	byCustomer, err := m.history.overrides()
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return false, err
 	}
 

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
-	"github.com/weirhq/weir/internal/control/calendar"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
@@ -26,10 +25,6 @@ import (
 func TestALostCalendarStartsAtOnceHoweverItIsSet(t *testing.T) {
 	t.Parallel()
 	before, b := inMemory(t), inPostgres(t)
-	b.policies.ProtectUsage(struct {
-		policystore.Usage
-		calendar.UseReader
-	}{b.ledger, b}, func() error { return nil })
 	_, err := b.ledger.Checkpointed(t.Context(), "eu", []time.Time{time.Now()}, func() error { return nil }) // one that the database lacks
 	require.NoError(t, err)
 	onDay := func(id string, day int) directory.Edit {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/blocklist"
+	"github.com/weirhq/weir/internal/control/calendar"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/customers/memory"
 	"github.com/weirhq/weir/internal/control/customers/postgres"
@@ -81,7 +82,10 @@ func setup(tb testing.TB, backend customers.Backend, policies *policystore.Store
 	tb.Helper()
 	b := &bundle{backend: backend, policies: policies, usage: entries, region: &region{}}
 	b.ledger = usage.New(usage.Config{Store: entries, Policies: policies, Regions: b.region})
-	policies.ProtectUsage(b.ledger, func() error { return nil })
+	policies.ProtectUsage(struct {
+		*usage.Ledger
+		calendar.UseReader
+	}{b.ledger, b}, func() error { return nil })
 	b.blocks = blocklist.New(blocklist.NewMemory(policies), func() {})
 	b.Store = customers.New(customers.Config{
 		Backend: backend, Policies: policies, Ledger: b.ledger, Usage: entries, Blocks: b.blocks, Denials: denials.NewMemory(),

@@ -1,5 +1,5 @@
 // Package nodeapi declares the optional interfaces of a middleware.Node and a gateway.Limiter.
-// Package optional explains why they are shared.
+// Programs may implement those, so they cannot gain methods. Weir's own implementations have the compiler check each one.
 package nodeapi
 
 import (

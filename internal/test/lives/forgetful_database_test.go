@@ -20,8 +20,6 @@ type restorable struct {
 	recoveries  []usage.Recovery
 }
 
-var _ usage.CheckpointStore = (*restorable)(nil)
-
 func newRestorable(entries *database) *restorable {
 	d := &restorable{database: entries, backlogs: &report.MemoryBacklogs{}}
 	return d
