@@ -108,7 +108,8 @@ func (c *cli) reset() *cobra.Command {
 		if r.Attributes = name.GetAttributes(); len(r.GetAttributes()) == 0 && len(r.GetPolicies()) == 0 {
 			return errNoAttributes
 		}
-		a, err := c.resetOn(ctx, c.server, r)
+		// In JSON, a node refuses a filter that it does not know, instead of resetting everything.
+		a, err := weirv1connect.NewLimiterServiceClient(c.http, c.server, wire.WithJSON()).Reset(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -137,9 +138,4 @@ func (c *call) printReset(a *weirv1.ResetResponse) error {
 		return errors.New("nothing was reset: this subject has no rate limit of its own; weir explain shows what matches")
 	}
 	return c.print(a, []string{"reset " + strings.Join(done, ", ")})
-}
-
-// resetOn sends JSON, so that a node too old for the policies filter refuses the call instead of resetting everything.
-func (c *call) resetOn(ctx context.Context, node string, r *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
-	return weirv1connect.NewLimiterServiceClient(c.http, node, wire.WithJSON()).Reset(ctx, r)
 }

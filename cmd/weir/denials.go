@@ -38,7 +38,7 @@ func (c *cli) denials() *cobra.Command {
 		r.ByMinute = by == "minute" || (by == "" && len(r.GetAttributes()) > 0)
 		a, err := appv1connect.NewDenialHistoryServiceClient(c.http, c.server).SearchDenials(ctx, r)
 		if wire.IsUnimplemented(err) {
-			return fmt.Errorf("%s is not a coordinator, or is too old to keep a history of denials; name another with --server", c.server)
+			return fmt.Errorf("%s is not a coordinator; name one with --server", c.server)
 		} else if err != nil {
 			return err
 		}

@@ -49,19 +49,6 @@ func (n *slowNode) ResetAs(_ context.Context, r *weirv1.ResetAsRequest) (*weirv1
 	return &weirv1.ResetResponse{}, nil
 }
 
-func (n *slowNode) Reset(_ context.Context, r *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
-	n.note("the CLI filled " + r.GetAttributes()["tenant"])
-	return &weirv1.ResetResponse{}, nil
-}
-
-// withoutFill is PolicyService as release 0.3.0 has it.
-type withoutFill struct{ services.Policies }
-
-func (p withoutFill) SetOverride(ctx context.Context, r *weirv1.SetOverrideRequest) (*weirv1.SetOverrideResponse, error) {
-	r.Fill = false
-	return p.Policies.SetOverride(ctx, r)
-}
-
 func TestFillWaitsForTheNodes(t *testing.T) {
 	t.Parallel()
 	node, mux := &slowNode{}, http.NewServeMux()
@@ -82,17 +69,13 @@ func TestFillWaitsForTheNodes(t *testing.T) {
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(node))
 	mux.Handle(weirv1connect.NewLimiterServiceHandler(node, serve.Options()))
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(service, serve.Options()))
-	path, older := weirv1connect.NewPolicyServiceHandler(withoutFill{service}, serve.Options())
-	mux.Handle("/older"+path, http.StripPrefix("/older", older))
 
 	_, messages := typed(t, strings.Fields("override set rate acme -n limit=90/s --fill --server "+server.URL))
 	assert.Regexp(t, `^2> warning: node broken did not confirm the override.*\n$`, messages)
-	_, messages = typed(t, strings.Fields("override set rate bolt -n limit=90/s --fill --server "+server.URL+"/older --node "+server.URL))
-	assert.Empty(t, messages)
 
 	numbers, err := object(map[string]string{"limit": "90"})
 	require.NoError(t, err)
 	_, err = service.SetOverride(t.Context(), &weirv1.SetOverrideRequest{Fill: true, Override: &weirv1.Override{Policy: "monthly", Key: []string{"acme"}, Numbers: numbers}})
 	require.ErrorContains(t, err, "fill: a higher quota applies at once")
-	assert.Equal(t, []string{"confirmed", "the coordinator filled acme", "the CLI filled bolt"}, node.calls)
+	assert.Equal(t, []string{"confirmed", "the coordinator filled acme"}, node.calls)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/directory"
-	"github.com/weirhq/weir/internal/rpc/names"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
@@ -57,32 +56,11 @@ func pairs(args []string) (map[string]string, error) {
 // resolve has the server read a customer's name.
 func (c *call) resolve(ctx context.Context, r *weirv1.ResolveNameRequest) (*weirv1.ResolveNameResponse, error) {
 	name, err := weirv1connect.NewNameServiceClient(c.http, c.server).ResolveName(ctx, r)
-	if wire.IsUnimplemented(err) {
-		name, err = c.resolveHere(ctx, r)
-	}
-	if wire.IsInvalid(err) || errors.Is(err, quota.ErrInvalid) {
+	if wire.IsInvalid(err) {
 		return nil, exitError{misuse, errors.New(wire.Message(err))}
 	}
 	c.printWarnings(name.GetWarnings())
 	return name, err
-}
-
-// resolveHere stands in for an older server. It knows a coordinator's policies, but no directory and no hashes.
-func (c *call) resolveHere(ctx context.Context, r *weirv1.ResolveNameRequest) (*weirv1.ResolveNameResponse, error) {
-	if slices.ContainsFunc(r.GetArguments(), isHash) {
-		return nil, fmt.Errorf("%s is too old to read a digest or a Redis key; give the real value, or upgrade it", c.server)
-	}
-	if r.GetPolicy() == "" && r.GetMeter() == "" {
-		attributes, err := pairs(r.GetArguments())
-		return &weirv1.ResolveNameResponse{Attributes: attributes}, err
-	}
-	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
-	if err != nil {
-		return nil, err
-	}
-	set := quota.Set{Policies: policies}
-	name, err := names.Resolve(ctx, &naming.Resolver{Policies: func(context.Context) (quota.Set, error) { return set, nil }}, set, r)
-	return &weirv1.ResolveNameResponse{Attributes: name.Attributes, Key: name.Key, Warnings: name.Warnings}, err
 }
 
 // readKey reads the arguments that name one key of a policy or meter.

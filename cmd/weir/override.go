@@ -11,21 +11,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
-
-// overrideDelay is the time within which a change reaches all nodes.
-const overrideDelay = 2 * time.Second
 
 func (c *cli) override() *cobra.Command {
 	return group("override", "Set different limits for single keys", c.overrideSet(), c.overrideList(), c.overrideDelete())
@@ -36,19 +31,14 @@ func (c *cli) overrideSet() *cobra.Command {
 	var numbers map[string]string
 	var end overrideEnd
 	key := &customerKey{}
-	var node string
 	var fill bool
-	var cmd *cobra.Command
-	cmd = c.ask("set POLICY [NAME=]VALUE...", "Override a policy's numbers for the key with these values", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+	cmd := c.ask("set POLICY [NAME=]VALUE...", "Override a policy's numbers for the key with these values", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if o.Numbers, err = object(numbers); err != nil {
 			return err
 		}
 		request := &weirv1.SetOverrideRequest{Override: o, Fill: fill}
 		if err := end.addTo(request); err != nil {
 			return exitError{misuse, err}
-		}
-		if node != "" && !fill && !marked(cmd.Flag("node"), setByEnvironment) {
-			return exitError{misuse, errors.New("--node is only used by --fill; add that, or remove --node")}
 		}
 		// A stored override answers to its digest, although Weir may not know the value.
 		byDigest := slices.ContainsFunc(args[1:], func(arg string) bool { return strings.Contains(arg, keyhash.Prefix) })
@@ -66,20 +56,13 @@ func (c *cli) overrideSet() *cobra.Command {
 			return exitError{misuse, errors.New("--fill: a higher quota applies at once; remove the flag, or waive the usage with weir reset --policy " + p.ID)}
 		}
 
-		// An older coordinator must refuse periodEnd, or the override would never end.
-		client := weirv1connect.NewPolicyServiceClient(c.http, c.server, wire.EditCodec(request.GetPeriodEnd()))
-		set, err := client.SetOverride(ctx, request)
+		set, err := c.policies().SetOverride(ctx, request)
 		if err != nil {
 			return err
 		}
 		o.Expires = cmp.Or(set.GetExpires(), o.GetExpires())
 		c.noteUnhashedKey(name.GetAttributes())
 		c.printWarnings(set.GetWarnings())
-		if fill && !set.GetFilled() {
-			if err := c.fillHere(ctx, node, &weirv1.ResetRequest{Policies: []string{o.GetPolicy()}, Attributes: name.GetAttributes()}); err != nil {
-				return fmt.Errorf("the override is set, but the limit was not filled: %s; repeat with --node URL", err.Error())
-			}
-		}
 
 		text := "set override " + overrideText(o, shownKey(p, vocabulary, o.GetKey()))
 		if fill {
@@ -94,7 +77,6 @@ func (c *cli) overrideSet() *cobra.Command {
 	cmd.Flags().StringVarP(&o.Message, "message", "m", "", "reason, for the audit log")
 	key.register(cmd)
 	cmd.Flags().BoolVar(&fill, "fill", false, "also fill the limit, so that a customer who has used it up passes at once")
-	cmd.Flags().StringVar(&node, "node", "", "URL of the node that --fill calls if the coordinator is of release 0.3.0 or earlier (default a live node from weir status)")
 	return cmd
 }
 
@@ -129,27 +111,6 @@ func (c *call) policyByID(ctx context.Context, id string) (*quota.Policy, wire.V
 		return nil, wire.Vocabulary{}, fmt.Errorf("there is no policy %q; weir policy list shows the ids", id)
 	}
 	return &policies[i], wire.NewVocabulary(policies), nil
-}
-
-// fillHere stands in for a coordinator of release 0.3.0 or earlier, which cannot say when all nodes have an override.
-func (c *call) fillHere(ctx context.Context, node string, r *weirv1.ResetRequest) error {
-	if node == "" {
-		status, err := weirv1connect.NewStatusServiceClient(c.http, c.server).Status(ctx, &weirv1.StatusRequest{})
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(status.GetNodes(), func(n *weirv1.NodeStatus) bool { return n.GetUrl() != "" && n.GetVersion() != "" })
-		if i < 0 {
-			return errors.New("no live node supports --fill")
-		}
-		node = status.GetNodes()[i].GetUrl()
-	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(overrideDelay):
-	}
-	_, err := c.resetOn(ctx, node, r)
-	return err
 }
 
 func (c *cli) overrideDelete() *cobra.Command {

@@ -34,7 +34,7 @@ func (c *cli) top() *cobra.Command {
 		}
 		err := c.topOfCluster(ctx, seconds)
 		if wire.IsUnimplemented(err) {
-			return fmt.Errorf("%s is not a coordinator, or is too old to list the keys of all nodes; name another with --server", c.server)
+			return fmt.Errorf("%s is not a coordinator; name one with --server", c.server)
 		}
 		return err
 	})
@@ -48,18 +48,7 @@ func (c *call) topOfNode(ctx context.Context, seconds int32) error {
 	if err != nil {
 		return err
 	}
-	if len(a.GetSubjects()) > 0 || len(a.GetRequests()) == 0 {
-		return c.print(a, subjectRows(a.GetSubjects())...)
-	}
-	// An older node knows only Redis keys.
-	table := func(heading string, keys []*weirv1.HotKey) [][]string {
-		rows := [][]string{{heading, "KEY"}}
-		for _, k := range keys[:min(topRows, len(keys))] {
-			rows = append(rows, []string{strconv.FormatInt(k.GetCount(), 10), k.GetKey()})
-		}
-		return rows
-	}
-	return c.print(a, slices.Concat(table("CHECKS", a.GetRequests()), table("DENIED", a.GetDenials()))...)
+	return c.print(a, subjectRows(a.GetSubjects())...)
 }
 
 func (c *call) topOfCluster(ctx context.Context, seconds int32) error {
@@ -70,11 +59,7 @@ func (c *call) topOfCluster(ctx context.Context, seconds int32) error {
 	for _, node := range slices.Sorted(maps.Keys(a.GetMissing())) {
 		fmt.Fprintln(c.err, "warning: node", node, a.GetMissing()[node])
 	}
-	subjects := a.GetSubjects()
-	if len(subjects) == 0 {
-		subjects = wire.SubjectsOfKeys(slices.Concat(a.GetMostDenied(), a.GetBusiest()))
-	}
-	rows := subjectRows(subjects)
+	rows := subjectRows(a.GetSubjects())
 	if c.output == "text" {
 		rows = append(rows, c.nearestQuotaRows(ctx)...)
 	}

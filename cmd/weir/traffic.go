@@ -30,7 +30,7 @@ func (c *cli) traffic() *cobra.Command {
 
 		a, err := appv1connect.NewTrafficServiceClient(c.http, c.server).GetTraffic(ctx, r)
 		if wire.IsUnimplemented(err) {
-			return fmt.Errorf("%s is not a coordinator, or is too old to keep a history of traffic; name another with --server", c.server)
+			return fmt.Errorf("%s is not a coordinator; name one with --server", c.server)
 		} else if err != nil {
 			return err
 		}
