@@ -47,12 +47,8 @@ const looks = 10
 
 // Coordinator rebalances the shares. Use New.
 type Coordinator struct {
-	// SharesAreStored reports whether the tokens of all nodes follow their shares, so that slow
-	// buckets need not refill between two moves. It is for Weir's own use: a limiter with a
-	// program's own store or peers keeps no shares. Set it before Run; nil means false.
-	SharesAreStored func() bool
 	// AskNodes returns the shares of those nodes that answer, so that a step need not wait for
-	// their reports. It is for Weir's own use. Set it before Run, together with SharesAreStored.
+	// their reports. Set it before Run.
 	AskNodes func(ctx context.Context, nodes []Node) map[Node]share.Answer
 
 	store    Store

@@ -23,14 +23,14 @@ type cluster struct {
 	coordinators []*coordinator.Coordinator
 }
 
-// run plays a cluster in a bubble, whose clock does not wait.
+// run plays a cluster in a bubble, whose clock does not wait. The sub-buckets of policy "p" must refill between two steps.
 func run(t *testing.T, play func(*cluster)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
 		c := &cluster{t, coordinator.NewMemory(), policystore.New(memory.New()), map[string]float64{"ap": 0, "eu": 0, "us": 0}, nil}
 		capacity := int64(20)
 		if _, err := c.policies.Apply(t.Context(), policystore.Change{Policies: []quota.Policy{
-			{ID: "p", Key: []string{"user"}, OnStoreFailure: quota.Local, Numbers: quota.Numbers{Capacity: &capacity, RefillPerSecond: 10}},
+			{ID: "p", Key: []string{"user"}, OnStoreFailure: quota.Local, SubBuckets: 2, Numbers: quota.Numbers{Capacity: &capacity, RefillPerSecond: 10}},
 			{ID: "logins", Algorithm: quota.SlidingLog, Numbers: quota.Numbers{Limit: &capacity, Window: quota.Duration(time.Hour)}},
 		}}); err != nil {
 			t.Fatal(err)

@@ -47,7 +47,6 @@ func runFleet(t *testing.T, fields string, play func(*fleet)) {
 
 		c.coordinators = nil
 		c.start(f.living)
-		c.coordinators[0].SharesAreStored = func() bool { return true }
 		c.coordinators[0].AskNodes = f.ask
 		play(f)
 	})
@@ -221,7 +220,6 @@ func TestTheOutlookSaysWhyASplitStandsStill(t *testing.T) {
 		"a lost region":                 {slow, func(f *fleet) { f.pass(time.Minute); f.nodes = slices.Concat(f.in("us"), f.in("eu")) }, share.RegionMissing, []string{"ap"}},
 		"a node that has missed a step": {slow, func(f *fleet) { f.pass(65 * time.Second); f.in("us")[0].deaf = true }, share.NotHeard, []string{"us1"}},
 		"a node with --policies":        {slow, func(f *fleet) { f.startNode("us").policyFile = true }, share.PolicyFile, []string{"us2"}},
-		"an old process":                {slow, func(f *fleet) { f.coordinators[0].SharesAreStored = func() bool { return false } }, share.OldProcess, nil},
 		"no borrowing":                  {slow + ", borrowWait: 0s", func(*fleet) {}, share.Refill, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -229,7 +227,7 @@ func TestTheOutlookSaysWhyASplitStandsStill(t *testing.T) {
 				f.pass(time.Minute)
 				f.traffic["us"] = 100
 				tc.event(f)
-				if tc.want == share.OldProcess || tc.want == share.Refill || tc.want == share.LittleTraffic {
+				if tc.want == share.Refill || tc.want == share.LittleTraffic {
 					f.pass(time.Minute)
 				}
 				f.pass(20 * time.Second)

@@ -42,7 +42,6 @@ func (c *Coordinator) paces(ctx context.Context, set quota.Set, s State) (map[st
 		clear(c.slowest)
 	}
 
-	stored := c.SharesAreStored != nil && c.SharesAreStored()
 	paces := map[string]pace{}
 	for i := range set.Policies {
 		p := &set.Policies[i]
@@ -51,7 +50,7 @@ func (c *Coordinator) paces(ctx context.Context, set quota.Set, s State) (map[st
 			continue
 		}
 
-		if stored && share.Stored(p) {
+		if share.Stored(p) {
 			slow := p.Capacity != nil && share.Slow(float64(*p.Capacity), p.Refill())
 			paces[p.ID] = pace{refill: p.Refill(), rest: c.interval - lookMargin(c.interval), catchesUp: slow}
 			continue
@@ -65,11 +64,7 @@ func (c *Coordinator) paces(ctx context.Context, set quota.Set, s State) (map[st
 			}
 			limit.Full = max(limit.Full, slowest)
 		}
-		slow := oncePerRefill(limit, c.interval)
-		if share.Stored(p) {
-			slow.slowedBy = share.OldProcess
-		}
-		paces[p.ID] = slow
+		paces[p.ID] = oncePerRefill(limit, c.interval)
 	}
 	return paces, nil
 }

@@ -22,7 +22,6 @@ func runStoring(t *testing.T, fields string, play func(*cluster)) {
 		require.NoError(c, err)
 
 		c.start(c.living)
-		c.coordinators[0].SharesAreStored = func() bool { return true }
 		c.expect("a new policy", 3*time.Minute, 1./3, 1./3, 1./3)
 		play(c)
 	})
@@ -67,14 +66,11 @@ func TestASlowLimitFollowsItsTrafficWithinThreeMinutes(t *testing.T) {
 
 func TestThePaceOfAPolicy(t *testing.T) {
 	for name, tc := range map[string]struct {
-		fields    string
-		olderNode bool
-		gain      float64
+		fields string
+		gain   float64
 	}{
 		"a slow override changes nobody else's": {fields: "limit: 600/min, burst: 100", gain: 0.15},
-		"unless a node of 0.9.0 runs":           {fields: "limit: 600/min, burst: 100", olderNode: true},
 		"a slow limit":                          {fields: "limit: 300/day", gain: 1. / 3},
-		"a slow limit beside a node of 0.9.0":   {fields: "limit: 300/day", olderNode: true},
 		"a slow limit that never borrows":       {fields: "limit: 300/day, borrowWait: 0s"},
 		"a slow limit with sub-buckets":         {fields: "limit: 300/day, subBuckets: 2"},
 	} {
@@ -82,7 +78,6 @@ func TestThePaceOfAPolicy(t *testing.T) {
 			runStoring(t, tc.fields, func(c *cluster) {
 				daily := quota.Numbers{Capacity: new(int64(1000)), RefillPerHour: 1000. / 24}
 				require.NoError(c, c.policies.SetOverride(c.Context(), quota.Override{Policy: "p", Key: []string{"idle"}, Numbers: &daily}))
-				c.coordinators[0].SharesAreStored = func() bool { return !tc.olderNode }
 
 				c.demand["us"] = 1000
 				c.expect("after three minutes", 3*time.Minute, 1./3-tc.gain/2, 1./3-tc.gain/2, 1./3+tc.gain)

@@ -18,9 +18,9 @@ type adoption struct {
 
 // AdoptCalendars stores schedules for the calendars that were set by or beside an older version,
 // so that they hold for the whole meter. Each customer keeps their current period. It does
-// nothing while an older process runs, and little when nothing has changed, so call it regularly.
+// little when nothing has changed, so call it regularly.
 func (s *Store) AdoptCalendars(ctx context.Context) error {
-	if ready := s.usage != nil && s.upgraded() == nil; !ready {
+	if s.usage == nil {
 		return nil
 	}
 	s.adopted.mu.Lock()

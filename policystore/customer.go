@@ -3,7 +3,6 @@ package policystore
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -133,12 +132,6 @@ func (s *Store) reschedule(ctx context.Context, policies []quota.Policy, e *over
 			calendar.StartAtOnce(&schedule, at)
 			from = to
 		}
-	}
-	switch err := s.upgraded(); {
-	case err != nil && from != to:
-		return nil, fmt.Errorf("changing the billing day or time zone of a customer who may have usage %w", err)
-	case err != nil && c.own == nil: // all versions follow the override until AdoptCalendars runs
-		return nil, nil
 	}
 	return &rescheduling{c, schedule, from, to}, nil
 }

@@ -147,9 +147,6 @@ func (m *meterPlan) change(ctx context.Context, known *quota.Schedule, p *quota.
 		return mixedUnits(p, known.Unit, used)
 	}
 	if !sameCalendar {
-		if err := m.store.upgraded(); err != nil {
-			return fmt.Errorf("policy %s: changing the period, billing day or time zone of a meter with usage %w", p.ID, err)
-		}
 		m.scheduleCalendar(known, p)
 	}
 	if !sameKey {

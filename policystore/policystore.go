@@ -84,11 +84,10 @@ type Revision struct {
 type Store struct {
 	rows Backend
 
-	// usage and upgraded are nil without ProtectUsage.
-	usage    Usage
-	upgraded func() error
-	adopted  adoption
-	keys     keyAdoption
+	// usage is nil without ProtectUsage.
+	usage   Usage
+	adopted adoption
+	keys    keyAdoption
 	// calendars is nil without UseCalendars.
 	calendars func(ctx context.Context, customer string) (*quota.Schedule, error)
 

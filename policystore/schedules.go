@@ -37,11 +37,8 @@ type Usage interface {
 }
 
 // ProtectUsage makes the store schedule new calendars so that periods never overlap, and
-// refuse to mix units on a meter. Readers must then follow ChangedSchedules. upgraded
-// returns an error while a process runs that does not. Call it before the first change.
-func (s *Store) ProtectUsage(u Usage, upgraded func() error) {
-	s.usage, s.upgraded = u, upgraded
-}
+// refuse to mix units on a meter. Readers must then follow ChangedSchedules. Call it before the first change.
+func (s *Store) ProtectUsage(u Usage) { s.usage = u }
 
 // ChangedSchedules lists the schedules that changed after a position, and says the position to go
 // on from. Read it after the policies and overrides, so that none arrives without its schedule.

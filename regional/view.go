@@ -1,6 +1,8 @@
 package regional
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -18,6 +20,15 @@ type Member struct {
 	// Features that the member supports, joined with commas: names such as those of quota.SupportedFeatures,
 	// and then the count of the features that came after release 0.3.0.
 	Features string `json:"f,omitempty"`
+}
+
+// Describe names the member in an error.
+func (m Member) Describe() string {
+	kind := "node"
+	if m.Region == "" {
+		kind = "coordinator"
+	}
+	return fmt.Sprintf("%s %s (version %s)", kind, m.Name, cmp.Or(m.Version, "unknown"))
 }
 
 // View is who lives where.

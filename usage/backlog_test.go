@@ -25,11 +25,11 @@ func newTeller(t *testing.T, live ...string) *teller {
 	t.Helper()
 	r := &teller{database: setupDatabase(t), now: time.Now().Truncate(time.Second)}
 	r.backlogs = r.Ledger.Backlogs()
-	eu := report.LiveNode{Region: "eu", Name: "1", TellsBacklog: true}
+	eu := report.LiveNode{Region: "eu", Name: "1"}
 	require.NoError(t, r.backlogs.NoteBacklog(t.Context(), report.NodeBacklog{Region: eu.Region, Node: eu.Name, Heard: r.now.Add(time.Hour)}))
 	r.backlogs.UseNodes(func() []report.LiveNode { return append(slices.Clone(r.live), eu) })
 	for _, name := range live {
-		r.live = append(r.live, report.LiveNode{Region: "us", Name: name, TellsBacklog: true})
+		r.live = append(r.live, report.LiveNode{Region: "us", Name: name})
 	}
 	return r
 }

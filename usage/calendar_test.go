@@ -3,7 +3,6 @@ package usage_test
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -20,8 +19,6 @@ import (
 
 const day = 24 * time.Hour
 
-var errOlder = errors.New("needs a newer version")
-
 // business is a coordinator, one region and the customer acme, on a fake clock that starts on 25 January 2000.
 type business struct {
 	*usage.Ledger
@@ -29,8 +26,8 @@ type business struct {
 	rows  *memory.Backend
 	store *policystore.Store
 
-	older, silent error        // of the feature gate, and of the region
-	unreported    quota.Record // in the region
+	silent     error        // of the region
+	unreported quota.Record // in the region
 }
 
 // RecentUse finds no calendar that a restore has lost.
@@ -45,7 +42,7 @@ func runBusiness(t *testing.T, test func(*testing.T, *business)) {
 		b := &business{t: t, rows: memory.New()}
 		b.store = policystore.New(b.rows)
 		b.Ledger = usage.New(usage.Config{Store: usage.NewMemory(), Policies: b.store, Regions: b})
-		b.store.ProtectUsage(b, func() error { return b.older })
+		b.store.ProtectUsage(b)
 		b.apply(twoPlans(quota.Calendar{Period: quota.PeriodMonth})...)
 		test(t, b)
 	})
@@ -203,22 +200,6 @@ func TestOlderOverridesKeepTheirPeriod(t *testing.T) {
 			b.expect(want...)
 		})
 	}
-}
-
-func TestBridgesWaitForOlderProcesses(t *testing.T) {
-	runBusiness(t, func(t *testing.T, b *business) {
-		b.older = errOlder
-		b.set(forAcme("free", &quota.Numbers{ResetDay: 15}))
-		b.use("free")
-		b.set(forAcme("pro", &quota.Numbers{ResetDay: 15}))
-		b.set(lasting(day, forAcme("pro", &quota.Numbers{Unlimited: true})))
-		require.ErrorIs(t, b.store.SetOverride(t.Context(), forAcme("free", &quota.Numbers{ResetDay: 20})), errOlder)
-		_, err := b.store.Apply(t.Context(), policystore.Change{Policies: twoPlans(quota.Calendar{Period: quota.PeriodDay})})
-		require.ErrorIs(t, err, errOlder)
-		require.NoError(t, b.store.AdoptCalendars(t.Context()))
-		require.Empty(t, b.index().Schedules())
-		b.expect("month:2000-01 Jan 15 to Feb 15", "month:2000-02 Feb 15 to Mar 15")
-	})
 }
 
 func TestPeriodsTileTimeThroughAnyChanges(t *testing.T) {

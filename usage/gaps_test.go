@@ -227,7 +227,7 @@ func TestTheWarningOfARecreatedDatabaseCanBeAcknowledged(t *testing.T) {
 	require.Empty(t, r.warnings(usage.Filter{}))
 }
 
-func TestDropsAndOlderNodesNeedScans(t *testing.T) {
+func TestDropsAndOlderRunsNeedScans(t *testing.T) {
 	r := newTeller(t, "1")
 	canWait := func(run report.NodeBacklog) bool {
 		r.hear(run)
@@ -239,7 +239,5 @@ func TestDropsAndOlderNodesNeedScans(t *testing.T) {
 	node.Scanned = r.now
 	require.Eventually(t, func() bool { return canWait(node) }, time.Minute, time.Millisecond)
 	r.live = append(r.live, report.LiveNode{Region: "us", Name: "2"})
-	require.False(t, canWait(node))
-	r.live[1].TellsBacklog = true
 	require.False(t, canWait(report.NodeBacklog{Region: "us", Node: "2", Heard: node.Heard}))
 }

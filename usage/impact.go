@@ -12,8 +12,6 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-var _ policystore.Usage = (*Ledger)(nil)
-
 // LastPolicy implements policystore.Usage.
 func (l *Ledger) LastPolicy(ctx context.Context, meter string, customer []string) (policy string, found bool, err error) {
 	entries, err := l.store.Find(ctx, Query{Filter: Filter{Meter: meter, Customer: customer}, Order: NewestFirst, Limit: paging.Default})

@@ -75,8 +75,6 @@ type Ledger struct {
 	issued *sync.Map
 	// silentSince holds since when each region has failed to say which corrections it holds.
 	silentSince *sync.Map
-	// mayWithdraw is nil without a gate. The pointer keeps Ledger comparable.
-	mayWithdraw *func() error
 	// failure holds nil while deliveries succeed.
 	failure *atomic.Pointer[report.DeliveryFailure]
 }

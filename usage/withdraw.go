@@ -26,9 +26,6 @@ type WithdrawResult struct {
 	PendingRegions []string
 }
 
-// GateWithdrawals makes Withdraw fail while ready does. Call it before the ledger is in use.
-func (l *Ledger) GateWithdrawals(ready func() error) { l.mayWithdraw = &ready }
-
 // Withdraw takes a grant back and tells all regions. Units that were already used become overage.
 // It returns quota.ErrNotFound for an unknown id, and quota.ErrInvalid if the grant's period is closed.
 func (l *Ledger) Withdraw(ctx context.Context, r WithdrawRequest) (WithdrawResult, error) {
@@ -83,11 +80,6 @@ func (l *Ledger) markWithdrawn(ctx context.Context, g Grant) (e Entry, duplicate
 		closed, _ := e.Account.Expires()
 		return e, false, fmt.Errorf("%w: id: %q was granted for period %s, which became final at %s; correct that invoice in the billing system",
 			quota.ErrInvalid, g.ID, e.Account.Period, closed.UTC().Format(time.RFC3339))
-	}
-	if l.mayWithdraw != nil {
-		if err := (*l.mayWithdraw)(); err != nil {
-			return e, false, fmt.Errorf("a withdrawal %w", err)
-		}
 	}
 	t := g.TopUp()
 	t.Withdrawn = true

@@ -25,10 +25,6 @@ func testWithdrawals(t *testing.T, f *fixture) {
 		require.NoError(t, err)
 	}
 	f.report(f.checked("acme", 30, plan("credits", 0)))
-	f.GateWithdrawals(func() error { return errOlder })
-	_, err := f.withdraw("0")
-	require.ErrorIs(t, err, errOlder)
-	f.GateWithdrawals(func() error { return nil })
 
 	var withdrawn atomic.Int64
 	var callers sync.WaitGroup

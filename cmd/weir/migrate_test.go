@@ -98,7 +98,6 @@ func applyFile(t *testing.T, policy string, args ...string) (code int, stdout, s
 func TestMigrateAppliesPoliciesAsPolicyApplyDoes(t *testing.T) {
 	current := regional.Member{Name: "n1", Region: "us", Features: wire.Features()}
 	older := regional.Member{Name: "n1", Region: "us", Version: "0.2.0", Features: strings.Join(quota.SupportedFeatures(), ",")}
-	first := regional.Member{Name: "n1", Region: "us"}
 	for name, c := range map[string]struct {
 		node         regional.Member
 		change, says string
@@ -106,8 +105,7 @@ func TestMigrateAppliesPoliciesAsPolicyApplyDoes(t *testing.T) {
 	}{
 		"a billing day":                      {current, "resetDay: 28", "warning: monthly: the current calendar runs until", false},
 		"a unit":                             {current, "unit: cents", `to which "cents" cannot be added`, true},
-		"a billing day beside an older node": {older, "resetDay: 28", "node n1 (version 0.2.0) lacks schedules", true},
-		"a policy that a node cannot read":   {first, "notifyAt: [80]", "policy monthly needs a newer version of Weir", true},
+		"a billing day beside an older node": {older, "resetDay: 28", "node n1 (version 0.2.0) is older than 0.11.0", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			applied, migrated, policy := useUpQuota(t, c.node), useUpQuota(t, c.node), monthlyQuota+", "+c.change

@@ -16,7 +16,6 @@ import (
 	"github.com/weirhq/weir/internal/control/naming"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -72,8 +71,7 @@ func TestPolicyFill(t *testing.T) {
 	}
 	assert.Len(t, keys, 3, "each of the two fills begins with its revision")
 
-	view.Store(regional.NewView([]regional.Member{{Name: "old", Region: "eu"}}))
-	for id, want := range map[string]error{"line": quota.ErrInvalid, "slots": quota.ErrInvalid, "absent": quota.ErrNotFound, "daily": wire.ErrOutdated} {
+	for id, want := range map[string]error{"line": quota.ErrInvalid, "slots": quota.ErrInvalid, "absent": quota.ErrNotFound} {
 		_, err := editor.Apply(ctx, policystore.Change{}, id)
 		require.ErrorIs(t, err, want, id)
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"html"
 	"net/http"
 	"net/http/cookiejar"
@@ -9,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,9 +16,6 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/test/testenv"
-	"github.com/weirhq/weir/regional"
 )
 
 func TestTheOperatorSeesWhyASplitStandsStill(t *testing.T) {
@@ -47,14 +42,8 @@ func TestTheOperatorSeesWhyASplitStandsStill(t *testing.T) {
 	s.awaitWait("little-traffic", "too little traffic to move the shares")
 	assert.Empty(t, s.status(t).GetUndivided())
 
-	t.Log("an old coordinator slows the steps")
-	leave := s.joinOldCoordinator("veteran")
-	s.send(newCustomers(9, us))
-	s.awaitWait("old-process", "0.9.0 or older runs on veteran, so the next step is at ")
-	s.awaitTarget(`[\d.]+`)
-
 	t.Log("nothing waits at the target")
-	leave()
+	s.send(newCustomers(9, us))
 	s.awaitShare(0.75, us, eu)
 	s.awaitWait("", "")
 	s.awaitTarget(`7[345][\d.]*`)
@@ -62,21 +51,6 @@ func TestTheOperatorSeesWhyASplitStandsStill(t *testing.T) {
 	t.Log("a node has lost the coordinator")
 	link.unplug()
 	s.awaitWait("not-heard", "the shares may not have reached us/us-1; check the link to the coordinators")
-}
-
-// joinOldCoordinator adds a member without features to the gossip, and waits until the coordinator sees it.
-func (s *split) joinOldCoordinator(name string) (leave func()) {
-	s.t.Helper()
-	old, err := gossip.Start(gossip.Config{Self: regional.Member{Name: name}, Bind: testenv.Address(s.t), Join: []string{s.seed}, Secret: splitSecret})
-	require.NoError(s.t, err)
-
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { _ = old.Run(ctx) }) // it returns the error of ctx
-	s.t.Cleanup(running.Wait)
-
-	s.await(func(c *assert.CollectT) { assert.Contains(c, old.View().Regions, "us") })
-	return cancel
 }
 
 // awaitWait waits until weir status and the console give a reason why the policy closed waits, or none if it is empty.

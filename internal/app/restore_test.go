@@ -21,6 +21,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/harness/wan"
 	"github.com/weirhq/weir/internal/test/testenv"
@@ -180,7 +181,7 @@ func TestARestoreFromADump(t *testing.T) {
 func (r *restorable) expectUnavailable(t *testing.T) {
 	t.Helper()
 	member := r.client(t, clusterSecret)
-	policies, err := weirv1connect.NewCoordinatorServiceClient(member, r.coordinator).Follow(t.Context(), &weirv1.FollowRequest{Region: "a"})
+	policies, err := weirv1connect.NewCoordinatorServiceClient(member, r.coordinator).Follow(wire.AnnounceFeatures(t.Context()), &weirv1.FollowRequest{Region: "a"})
 	require.NoError(t, err)
 	defer func() { _ = policies.Close() }()
 	tokens, err := weirv1connect.NewAccessServiceClient(member, r.coordinator).WatchTokens(t.Context(), &weirv1.WatchTokensRequest{})

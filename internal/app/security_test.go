@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/regional"
 )
@@ -118,48 +120,49 @@ func TestCertificatesAndSecretsRotateWithoutARestart(t *testing.T) {
 	})
 }
 
-func TestAnOldNodeIsNotGivenPoliciesItCannotRun(t *testing.T) {
+func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 	t.Parallel()
-	s, ctx := startSecured(t, migratedDatabase(t)), t.Context()
-	n := s.startNode(t, "a")
-	require.NoError(t, s.apply(t, "id: removed, unit: bytes")) // revision 2
-	require.NoError(t, s.apply(t, "id: new, onMissingKey: skip"))
-	require.NoError(t, s.apply(t, "id: literal, match: {route: /login}"))
-	policies := weirv1connect.NewPolicyServiceClient(s.as(t, "editor"), s.coordinator)
-	_, err := policies.Apply(ctx, &weirv1.ApplyRequest{Delete: []string{"removed"}})
-	require.NoError(t, err)
+	const remedy = "is older than 0.11.0, and needs a newer version of Weir; upgrade every node and coordinator to 0.11.0 first, or stop them all"
+	s := startSecured(t, migratedDatabase(t))
+	ctx := t.Context()
+	named := wire.Features()[:strings.LastIndex(wire.Features(), ",")]
+	join := func(m regional.Member) {
+		g, err := gossip.Start(gossip.Config{Self: m, Bind: "127.0.0.1:0", Join: []string{s.seed}, Secret: clusterSecret})
+		require.NoError(t, err)
+		var running sync.WaitGroup
+		running.Go(func() { _ = g.Run(ctx) })
+		t.Cleanup(running.Wait)
+	}
+	join(regional.Member{Name: "b/old", Region: "b", Version: "0.10.0", Features: named + ",19"})
+	join(regional.Member{Name: "c/last", Region: "c", Version: "0.11.0", Features: named + ",20"})
 
-	old, err := gossip.Start(gossip.Config{Self: regional.Member{Name: "b/old", Region: "b"}, Bind: "127.0.0.1:0", Join: []string{s.seed}, Secret: clusterSecret})
-	require.NoError(t, err)
-	var member sync.WaitGroup
-	member.Go(func() { _ = old.Run(ctx) })
-	t.Cleanup(member.Wait)
+	t.Log("a running coordinator leaves it out of the cluster")
 	cluster := weirv1connect.NewStatusServiceClient(s.as(t, "viewer"), s.coordinator)
 	await(t, func(c *assert.CollectT) {
 		r, err := cluster.Status(ctx, &weirv1.StatusRequest{})
 		require.NoError(c, err)
-		require.Len(c, r.GetNodes(), 2)
-		assert.NotEmpty(c, r.GetNodes()[0].GetVersion())
-		assert.Empty(c, r.GetNodes()[0].GetUnsupportedPolicies())
-		assert.Equal(c, []string{"literal", "new"}, r.GetNodes()[1].GetUnsupportedPolicies())
+		require.Len(c, r.GetNodes(), 1)
+		assert.Equal(c, "0.11.0", r.GetNodes()[0].GetVersion())
 	})
-	require.ErrorContains(t, s.apply(t, "id: another, unit: bytes"), "node b/old (version unknown) lacks unit")
-	_, err = policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: 2, DryRun: true})
-	require.ErrorContains(t, err, "node b/old")
-	require.NoError(t, s.apply(t, "id: plain"), "other changes still work")
 
-	stream, err := weirv1connect.NewCoordinatorServiceClient(s.client(t, clusterSecret), s.coordinator).Follow(ctx, &weirv1.FollowRequest{Region: "b"})
+	t.Log("and sends it no policies")
+	following, call := connect.NewClientContext(ctx)
+	call.RequestHeader().Set("Weir-Features", named+",19")
+	stream, err := weirv1connect.NewCoordinatorServiceClient(s.client(t, clusterSecret), s.coordinator).Follow(following, &weirv1.FollowRequest{Region: "b"})
 	require.NoError(t, err)
 	defer func() { _ = stream.Close() }()
-	require.True(t, stream.Receive(), stream.Err())
-	assert.Contains(t, string(stream.Msg().GetPolicies()), `"literal"`)
-	assert.NotContains(t, string(stream.Msg().GetPolicies()), `"new"`)
-	// The current node has the policy, and saves it where a rolled-back binary does not look.
-	await(t, func(c *assert.CollectT) {
-		text, _ := os.ReadFile(n.snapshot)
-		assert.Contains(c, string(text), `"extendedPolicies":[{"id":"new"`)
-		assert.Equal(c, 1, strings.Count(string(text), `"id":"new"`))
-	})
+	require.False(t, stream.Receive())
+	assert.ErrorContains(t, stream.Err(), "this node "+remedy)
+
+	t.Log("no new process starts beside it")
+	flags := pflag.NewFlagSet("node", pflag.ContinueOnError)
+	node := &app.RegionalConfig{}
+	node.Register(flags)
+	require.NoError(t, flags.Parse(append(s.flags(), "--name=n", "--region=a", "--listen="+testenv.Address(t), "--grpc="+testenv.Address(t),
+		"--gossip="+testenv.Address(t), "--join="+s.seed, "--coordinator="+s.coordinator, "--redis="+miniredis.RunT(t).Addr(),
+		"--snapshot="+filepath.Join(t.TempDir(), "snapshot"))))
+	err = node.Run(ctx)
+	assert.ErrorContains(t, err, "node b/old (version 0.10.0) "+remedy)
 }
 
 func TestANodeWithoutACoordinatorUsesStaticTokens(t *testing.T) {

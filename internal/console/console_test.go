@@ -124,16 +124,16 @@ func TestTheChartStaysLevelThroughMissedPollsAndRestarts(t *testing.T) {
 	})
 }
 
-func TestAnEmptyClusterWithAnOldNode(t *testing.T) {
+func TestAnEmptyClusterWithASilentNode(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		c := newConsole(t, &steadyNode{status: http.StatusNotFound})
 		assert.Contains(t, get(t, c, "hot-spots").Body.String(), "Sampling the nodes")
 		go c.Run(t.Context())
 		synctest.Wait()
 		for page, want := range map[string]string{
-			"":               "Too old to report to the console: a/n1",
-			"hot-spots":      "Node a/n1 is too old to answer",
-			"customer?a.k=1": "Node a/n1 is too old to answer",
+			"":               "No answer from a/n1",
+			"hot-spots":      "Node a/n1 does not answer",
+			"customer?a.k=1": "ode a/n1",
 			"customers":      "Who are you helping?",
 			"overrides":      "No overrides",
 			"policies":       "No policies yet",

@@ -41,7 +41,6 @@ var (
 	healthy    = condition{Label: "Healthy", Tone: "good"}
 	connecting = condition{Label: "Connecting"}
 	gone       = condition{Label: "Gone", Tone: "bad"}
-	tooOld     = condition{"Too old", "warn", "Too old to report to the console: %s. Their traffic is missing here until you upgrade them.", false}
 	silent     = condition{"No answer", "bad", "No answer from %s. That traffic is missing here; weir doctor checks the connection.", false}
 	noPolicies = condition{"No policies", "bad", "No policies have reached %s, so checks fail there.", true}
 	redisDown  = condition{"Redis down", "bad", "Redis is unreachable from %s. Each policy's onStoreFailure decides there.", true}
@@ -55,8 +54,6 @@ var (
 
 func (n *node) condition(newest policystore.Revision) condition {
 	switch {
-	case wire.IsUnimplemented(n.err):
-		return tooOld
 	case n.err != nil:
 		return silent
 	case n.Activity == nil:
@@ -249,7 +246,7 @@ func uncheckedPolicies(nodes []nodeRow) (ids []string) {
 // candidates returns the live nodes, healthiest first.
 func (c *cluster) candidates() []nodeRow {
 	rank := func(n nodeRow) int {
-		return slices.Index([]condition{connecting, fallback, behind, cutOff, overloaded, redisDown, noPolicies, silent, tooOld}, n.Condition)
+		return slices.Index([]condition{connecting, fallback, behind, cutOff, overloaded, redisDown, noPolicies, silent}, n.Condition)
 	}
 	nodes := slices.DeleteFunc(c.health().Nodes, func(n nodeRow) bool { return n.Condition == gone })
 	slices.SortFunc(nodes, func(a, b nodeRow) int {

@@ -98,8 +98,5 @@ func merge(a, b *weirv1.Decision) *weirv1.Decision {
 }
 
 func nodeError(name string, err error) error {
-	if wire.IsUnimplemented(err) {
-		return fmt.Errorf("%w: node %s is too old to answer; upgrade it", quota.ErrUnavailable, name)
-	}
 	return connect.NewError(connect.CodeOf(err), fmt.Errorf("node %s: %s", name, wire.Message(err)))
 }

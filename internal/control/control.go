@@ -80,9 +80,6 @@ func New(c Config) *Stores {
 	if members.View == nil {
 		members = fixedFleet(nil)
 	}
-	supported := func(feature string) func() error {
-		return func() error { return members.Require(feature) }
-	}
 	store := policystore.New(rows.Policies)
 	ledger := usage.New(usage.Config{
 		Store: rows.Usage, Policies: store, Regions: c.Regions, Webhook: c.Webhook, Registerer: c.Registerer,
@@ -94,17 +91,14 @@ func New(c Config) *Stores {
 	blocks := blocklist.New(rows.Blocks, store.Wake)
 	directory := customers.New(customers.Config{
 		Backend: rows.Customers, Policies: store, Ledger: ledger, Usage: rows.Usage, Regions: c.Regions, Denials: rows.Denials, Blocks: blocks,
-		Upgraded: supported(wire.FeatureCustomers), KnowSubscriptions: supported(wire.FeatureSubscriptions),
-		KnowMeterCalendars: supported(wire.FeatureMeterCalendars), KnowResetDates: supported(wire.FeatureResetDate),
 	})
 	ledger.Bills().UsePlans(directory, rows.Closing)
 	if rows.TopUps != nil {
 		ledger.Bills().UseTopUps(rows.TopUps)
 	}
-	store.ProtectUsage(protectedUsage{ledger, directory}, supported(wire.FeatureSchedules))
-	store.GateKeys(supported(wire.FeatureKeyDefaults))
+	store.ProtectUsage(protectedUsage{ledger, directory})
+	store.GateKeys(func() error { return members.Require(wire.FeatureKeyDefaults) })
 	store.UseCalendars(directory.Schedule)
-	ledger.GateWithdrawals(supported(wire.FeatureWithdrawals))
 
 	listed := naming.Directory{Reader: directory}
 	// The nodes precede the directory, because they know in which form callers send a key.
@@ -114,7 +108,7 @@ func New(c Config) *Stores {
 	identity := installation.New(rows.Installation)
 	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members, Installation: identity}.Newest}
 	denied := denials.History{
-		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
+		Store: rows.Denials, Customers: directory, Policies: store.Newest, Retention: c.DenialRetention,
 	}
 	book := &plans.Book{Ledger: ledger, Rows: rows.Usage}
 	held, _ := c.Regions.(outage.SumReader)

@@ -53,10 +53,10 @@ func TestOnlyNewBuildsAndTiesStores(t *testing.T) {
 }
 
 func TestBypassesAreFound(t *testing.T) {
-	assert.Equal(t, []string{"ps.New", "s.ProtectUsage", "s.UseCalendars", "l.GateWithdrawals", "ps.Store", "e.Store.Apply"}, bypasses(t, "p.go", `package p
+	assert.Equal(t, []string{"ps.New", "s.ProtectUsage", "s.UseCalendars", "ps.Store", "e.Store.Apply"}, bypasses(t, "p.go", `package p
 		import ps "`+module+`policystore"
 		func f(s *ps.Store) {
-			ps.New(nil); s.ProtectUsage(); s.UseCalendars(); l.GateWithdrawals(); _ = &ps.Store{}; e.Store.Apply()
+			ps.New(nil); s.ProtectUsage(); s.UseCalendars(); _ = &ps.Store{}; e.Store.Apply()
 			index.UseCalendars(); e.Apply()
 		}`))
 }
@@ -89,7 +89,7 @@ func bypasses(t *testing.T, name, source string) (found []string) {
 			switch n.Sel.Name {
 			case "New":
 				bypass = forbidden[text]
-			case "ProtectUsage", "GateWithdrawals":
+			case "ProtectUsage":
 				bypass = true
 			case "UseCalendars":
 				bypass = receiver != "index" // quota.Index has a method of this name

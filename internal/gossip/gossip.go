@@ -5,6 +5,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,6 +57,8 @@ type Config struct {
 	Secret string
 	// Accept lists further secrets to decrypt with, during a rotation.
 	Accept []string
+	// Admit, if set, refuses members. Start fails beside one, and one that joins later stays out of the view.
+	Admit func(regional.Member) error
 	// Transport carries what members say; nil is TCP and UDP.
 	Transport memberlist.Transport
 	// LookupHost resolves the names in Join; nil is net.LookupHost.
@@ -78,12 +81,15 @@ type Gossip struct {
 	displaced  atomic.Bool
 	lookupHost func(name string) ([]string, error)
 	probes     udpProbes
+	admit      func(regional.Member) error
+	logger     *slog.Logger
 
 	mu        sync.Mutex
 	hidden    bool
 	members   map[string]metadata // with this one, hidden or not
 	addresses map[string]string   // of the other members, by name
 	departed  map[string]time.Time
+	refused   map[string]error              // why Admit keeps live members out, by name
 	published []byte                        // this member's metadata, as memberlist has it
 	address   string                        // this member's, as memberlist has it
 	rival     *memberlist.Node              // has the same name
@@ -96,6 +102,7 @@ func Start(c Config) (*Gossip, error) {
 		seeds: c.seeds(), self: c.Self, regions: c.Regions, changed: make(chan struct{}, 1), hidden: c.Hidden,
 		members: map[string]metadata{c.Self.Name: {Member: c.Self}}, departed: map[string]time.Time{},
 		addresses: map[string]string{}, lookupHost: c.LookupHost, probes: udpProbes{missed: map[string]int{}},
+		admit: c.Admit, refused: map[string]error{}, logger: c.Logger,
 	}
 	if g.lookupHost == nil {
 		g.lookupHost = net.LookupHost
@@ -138,7 +145,7 @@ func Start(c Config) (*Gossip, error) {
 			logs.To(c.Logger).Warn("cannot join the cluster yet; retrying", "join", c.Join, "regions", g.View().Regions, "error", err)
 		}
 	})
-	if err := g.unique(); err != nil {
+	if err := cmp.Or(g.refusal(), g.unique()); err != nil {
 		return nil, errors.Join(err, g.list.Shutdown())
 	}
 	return g, nil
@@ -158,6 +165,16 @@ func (g *Gossip) setURL(url string) error {
 	g.self.URL = url
 	g.members[g.self.Name] = metadata{Member: g.self}
 	return checkSize(g.self)
+}
+
+// refusal says why the first of the refused members is refused, if there are any.
+func (g *Gossip) refusal() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.refused) == 0 {
+		return nil
+	}
+	return g.refused[slices.Min(slices.Collect(maps.Keys(g.refused)))]
 }
 
 // unique fails when another member has this one's name and lives. One that does not
@@ -233,7 +250,9 @@ func (d *delegate) set(n *memberlist.Node, alive bool) {
 		return // it stays in its own view while it leaves, for the checks under way
 	}
 	m := metadata{Member: regional.Member{Name: n.Name}}
-	if err := json.Unmarshal(n.Meta, &m); err == nil && alive {
+	announced := json.Unmarshal(n.Meta, &m) == nil && alive
+	delete(d.refused, n.Name)
+	if announced && d.admitLocked(m.Member) {
 		d.members[n.Name] = m
 		d.addresses[n.Name] = n.Address()
 	} else {
@@ -244,6 +263,19 @@ func (d *delegate) set(n *memberlist.Node, alive bool) {
 		d.departed[n.Name] = time.Now()
 	}
 	d.view.Store(nil)
+}
+
+func (d *delegate) admitLocked(m regional.Member) bool {
+	if d.admit == nil {
+		return true
+	}
+
+	err := d.admit(m)
+	if err != nil {
+		d.refused[m.Name] = err
+		logs.To(d.logger).Error("refusing a member of the cluster", "error", err)
+	}
+	return err == nil
 }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.set(n, true) }

@@ -55,7 +55,7 @@ func (g *Gossip) SetStatus(s Status) {
 	g.wake()
 }
 
-// Status returns that of a live member. Older releases announce none.
+// Status returns that of a live member.
 func (g *Gossip) Status(name string) Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -72,7 +72,7 @@ func (g *Gossip) SetHolding(holding bool) {
 	}
 }
 
-// Holding reports whether a live node has lately admitted usage that Redis may lack. Older releases never say so.
+// Holding reports whether a live node has lately admitted usage that Redis may lack.
 func (g *Gossip) Holding(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

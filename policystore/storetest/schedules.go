@@ -77,7 +77,7 @@ func (allInUse) MeterUsage(context.Context, string) (policystore.MeterUsage, err
 
 func schedules(t *testing.T, rows policystore.Backend) {
 	s := policystore.New(rows)
-	s.ProtectUsage(allInUse{}, func() error { return nil })
+	s.ProtectUsage(allInUse{})
 	a := quota.Policy{ID: "a", Meter: "m", Algorithm: quota.Quota, Period: quota.PeriodMonth, OnStoreFailure: quota.Open, Numbers: quota.Numbers{Unlimited: true}}
 	b := a
 	b.ID = "b"

@@ -69,7 +69,6 @@ func TestSharesFollowTheSimulatedTraffic(t *testing.T) {
 		}
 
 		rebalancer := coordinator.New(shares, policies, func() []coordinator.Node { return living }, devInterval)
-		rebalancer.SharesAreStored = func() bool { return true }
 		running.Go(func() { assert.ErrorIs(t, rebalancer.Run(ctx), context.Canceled) })
 		running.Go(func() { assert.NoError(t, sim.play(ctx)) })
 

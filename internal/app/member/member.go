@@ -161,12 +161,19 @@ func (c *Settings) GossipConfig(p Protection, self regional.Member) gossip.Confi
 	self.Features = wire.Features()
 	config := gossip.Config{
 		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join,
-		Secret: p.Secrets.Primary(), Accept: p.Secrets.All(), Logger: c.Logger,
+		Secret: p.Secrets.Primary(), Accept: p.Secrets.All(), Admit: admit, Logger: c.Logger,
 	}
 	if c.Sibling != nil { // both members of weir serve choose the same address
 		config.URLs = []string{c.Sibling.URL}
 	}
 	return config
+}
+
+func admit(m regional.Member) error {
+	if err := wire.CheckAge(m.Features); err != nil {
+		return fmt.Errorf("%s %w", m.Describe(), err)
+	}
+	return nil
 }
 
 // WarnIfExposed names the protection that is off on a server that other hosts can reach.

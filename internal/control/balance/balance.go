@@ -162,10 +162,6 @@ func (r *Reader) nodes(only, home string) ([]regional.Member, error) {
 	case len(all) == 0:
 		return nil, fmt.Errorf("%w: no limiter node is running", quota.ErrUnavailable)
 	}
-	all = slices.DeleteFunc(all, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureManagers) })
-	if len(all) == 0 {
-		return nil, fmt.Errorf("a balance %w on at least one node; upgrade first", wire.ErrOutdated)
-	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	if i := slices.IndexFunc(all, func(m regional.Member) bool { return m.Region == home }); i >= 0 {
 		all[0], all[i] = all[i], all[0]

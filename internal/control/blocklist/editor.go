@@ -56,10 +56,6 @@ func (e *Editor) Block(ctx context.Context, c Change, duration *time.Duration) (
 			return b, nil, fmt.Errorf("%w: duration: must be between 1s and ten years; omit it for a block that lasts until it is removed", quota.ErrInvalid)
 		}
 	}
-	// Blocks came with the directory.
-	if err := e.Fleet.Require(wire.FeatureCustomers); err != nil {
-		return b, nil, fmt.Errorf("a block %w", err)
-	}
 	set, err := e.Names.Policies(ctx)
 	if err != nil {
 		return b, nil, err

@@ -83,16 +83,13 @@ func (s *Store) mayStartAtOnce(ctx context.Context, rules *rules, r directory.Re
 	}
 
 	protected, err := s.protectedMeters(ctx, rules, wantedCalendars{r.ID: unique.Make(to)})
-	return s.startBeside(rules, protected[r.ID]), err
+	return startBeside(rules, protected[r.ID]), err
 }
 
 // startBeside returns the start of a calendar that must wait on some meters.
-func (s *Store) startBeside(rules *rules, protected []string) atOnce {
+func startBeside(rules *rules, protected []string) atOnce {
 	if len(protected) == 0 {
 		return atOnce{everywhere: true}
-	}
-	if s.knowMeterCalendars() != nil { // an older node would count in other periods
-		return atOnce{}
 	}
 
 	var start atOnce
@@ -121,7 +118,7 @@ func (s *Store) protectedMeters(ctx context.Context, rules *rules, wanted wanted
 	resumes, err := s.resuming(ctx, rules, ofUsers)
 
 	for id, others := range resumes {
-		if len(others) == 0 || s.knowMeterCalendars() != nil {
+		if len(others) == 0 {
 			delete(protected, id)
 		} else {
 			protected[id] = others
@@ -278,7 +275,7 @@ func (m *importer) delayCalendars(ctx context.Context, tx Tx) error {
 		writes := make([]Write, len(ids))
 		for i, id := range ids {
 			r := records[id]
-			r.Schedule = reschedule(m.formerSchedules[id], r.Customer.Calendar(), m.store.startBeside(m.rules, used[id]), m.calendarsAt)
+			r.Schedule = reschedule(m.formerSchedules[id], r.Customer.Calendar(), startBeside(m.rules, used[id]), m.calendarsAt)
 			writes[i] = Write{Record: r, Old: r.Customer}
 		}
 		if err := tx.Put(ctx, writes); err != nil {

@@ -1,7 +1,6 @@
 package customers
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -201,9 +200,6 @@ func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(o
 		w.Customer = c
 		w.Schedule = reschedule(old.Schedule, calendarOf(c), start, calendar.Earliest())
 		w.noteRevocations()
-		if err := cmp.Or(s.admit(tx), s.admitTerms(&w)); err != nil {
-			return nil, err
-		}
 		switch taken, err := takenKeys(ctx, tx, []Write{w}); {
 		case err != nil:
 			return nil, err

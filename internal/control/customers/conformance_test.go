@@ -43,17 +43,9 @@ func TestImportThroughPgBouncer(t *testing.T) {
 }
 
 func testSet(t *testing.T, b *bundle) {
-	b.outdated = errors.New("needs a newer version")
-	_, err := b.Set(t.Context(), directory.Edit{ID: "acme"}, ops)
-	require.ErrorIs(t, err, b.outdated)
-	_, err = b.Import(t.Context(), importOf(false, 1, []directory.Edit{{ID: "acme"}}))
-	require.ErrorIs(t, err, b.outdated)
-	b.outdated = nil
-
 	result := b.set(t, directory.Edit{ID: "acme", Details: directory.Details{Name: "Acme"}, Attributes: map[string]string{"PLAN": "pro-2", "email": "a@b"}, Keys: keys("k")})
 	assert.True(t, result.Created)
 	assert.Empty(t, result.Warnings)
-	b.outdated = errors.New("an old node must not stop a plan change")
 	result = b.set(t, directory.Edit{ID: "acme", Attributes: map[string]string{"plan": "por", "email": "", "customr": "u"}, Details: directory.Details{Region: "mars"}})
 	assert.Equal(t, []string{
 		`no policy uses the attribute "customr"; policies use "customer"`,

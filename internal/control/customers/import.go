@@ -168,9 +168,6 @@ type importer struct {
 }
 
 func (m *importer) all(ctx context.Context, tx Tx) ([]policystore.AuditEntry, error) {
-	if err := m.store.admit(tx); err != nil && m.Total > 0 {
-		return nil, err
-	}
 	for edits, err := range m.Batches {
 		if err == nil {
 			err = m.batch(ctx, tx, edits)
@@ -348,9 +345,6 @@ func (m *importer) write(ctx context.Context, tx Tx, writes []Write) error {
 	}
 	for i := range writes {
 		w := &writes[i]
-		if err := m.store.admitTerms(w); err != nil {
-			return err
-		}
 		gained, _ := w.Keys()
 		m.result.KeysAdded += int64(len(gained))
 		if w.Old == nil {

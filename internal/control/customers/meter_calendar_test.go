@@ -1,7 +1,6 @@
 package customers_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -69,10 +68,9 @@ func TestAConvertedTrialStartsItsBillingMonthThatDay(t *testing.T) {
 	}
 }
 
-func TestAnUnusedMeterWaitsUnlessEveryProcessAgrees(t *testing.T) {
+func TestAnUnusedMeterWaitsUnlessEveryRegionAgrees(t *testing.T) {
 	for name, doubt := range map[string]func(*testing.T, *bundle){
-		"an older process runs": func(_ *testing.T, b *bundle) { b.outdated = errors.New("older") },
-		"a region is silent":    func(_ *testing.T, b *bundle) { b.region.silent = true },
+		"a region is silent": func(_ *testing.T, b *bundle) { b.region.silent = true },
 		"a region has usage": func(t *testing.T, b *bundle) {
 			t.Helper()
 			b.region.keys = []string{b.account(t, "pro", customer("acme"), time.Now()).Key}
@@ -147,8 +145,4 @@ func TestABillingYearIsRefused(t *testing.T) {
 
 	asAttribute := b.set(t, directory.Edit{ID: "acme", Attributes: map[string]string{"billing_year_start": "March"}})
 	assert.Contains(t, asAttribute.Warnings[0], "use --billing-year-start")
-
-	b.outdated = errors.New("older")
-	_, err := b.Set(t.Context(), yearFrom("03-15"), ops)
-	assert.ErrorIs(t, err, b.outdated)
 }

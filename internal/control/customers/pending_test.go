@@ -1,7 +1,6 @@
 package customers_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -111,21 +110,6 @@ func TestInvalidChangesAndCapsAreRefused(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 	assert.EqualValues(t, 1, b.load(t, false, trial(directory.When{PeriodEnd: true})).ProblemCount)
-}
-
-func TestAnOlderProcessAllowsOnlyTheRemovalOfChangesAndCaps(t *testing.T) {
-	b, e := inMemory(t), trial(inAnHour)
-	e.Caps = map[string]int64{"calls": 5}
-	b.set(t, e)
-	b.outdated = errors.New("needs an upgrade")
-	for _, e := range []directory.Edit{trial(directory.When{After: 2 * time.Hour}), {ID: "bolt", Caps: map[string]int64{"calls": 0}}} {
-		_, err := b.Set(t.Context(), e, ops)
-		require.ErrorIs(t, err, b.outdated)
-		_, err = b.Import(t.Context(), importOf(true, 1, []directory.Edit{e}))
-		require.ErrorIs(t, err, b.outdated)
-	}
-	assert.Empty(t, b.set(t, directory.Edit{ID: "acme", Cancel: []string{"plan"}}).Customer.Pending)
-	assert.Empty(t, b.set(t, directory.Edit{ID: "acme", RemoveCaps: []string{"calls"}}).Customer.Caps)
 }
 
 func TestADueChangeShowsBeforeItIsStored(t *testing.T) {

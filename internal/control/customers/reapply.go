@@ -81,16 +81,9 @@ func (s *Store) Reapply(ctx context.Context, earlier Earlier, by Author) (Lost, 
 			if r.later.untraced {
 				return ErrUntraced
 			}
-			if err := s.admit(tx); err != nil {
-				return err
-			}
 			for i := range writes {
 				w := &writes[i]
-				if w.Customer != nil {
-					if err := s.admitTerms(w); err != nil {
-						return err
-					}
-				} else if w.Old != nil {
+				if w.Customer == nil && w.Old != nil {
 					deleted = append(deleted, identity{id: w.ID, keys: w.Old.Keys})
 				}
 				if len(entries) < auditedEdits && !same(w.Old, w.Customer) {

@@ -37,14 +37,6 @@ type Config struct {
 	Denials denials.Store
 	// Blocks are read for a customer's status.
 	Blocks *blocklist.Store
-	// Upgraded returns an error while a process runs that would ignore the directory.
-	Upgraded func() error
-	// KnowSubscriptions is the same for pending changes and caps.
-	KnowSubscriptions func() error
-	// KnowMeterCalendars is the same for a calendar that starts at once on only some meters.
-	KnowMeterCalendars func() error
-	// KnowResetDates is the same for the start of a billing year.
-	KnowResetDates func() error
 }
 
 // Store is the directory. Its methods may run concurrently, in many processes over one backend.
@@ -58,8 +50,6 @@ type Store struct {
 	denials  denials.Store
 	blocks   *blocklist.Store
 
-	upgraded, knowSubscriptions        func() error
-	knowMeterCalendars, knowResetDates func() error
 	// scanLimit is the size up to which a search reads every customer.
 	scanLimit int64
 	// held is nil unless the directory is large.
@@ -75,9 +65,7 @@ var (
 func New(c Config) *Store {
 	return &Store{
 		rows: c.Backend, policies: c.Policies, ledger: c.Ledger, usage: c.Usage, regions: c.Regions, denials: c.Denials, blocks: c.Blocks,
-		upgraded: c.Upgraded, knowSubscriptions: c.KnowSubscriptions, scanLimit: 100_000,
-		knowMeterCalendars: c.KnowMeterCalendars, knowResetDates: c.KnowResetDates,
-		gate: bill.NewGate(c.Ledger.Bills(), writer{c.Backend, c.Policies}),
+		scanLimit: 100_000, gate: bill.NewGate(c.Ledger.Bills(), writer{c.Backend, c.Policies}),
 	}
 }
 
@@ -178,43 +166,6 @@ func read(ctx context.Context, from RecordReader, id string) (directory.Record, 
 
 func errNoCustomer(id string) error {
 	return fmt.Errorf("%w: there is no customer %.128q; see weir customer list", quota.ErrNotFound, id)
-}
-
-// admit refuses the first customer while an older process runs.
-func (s *Store) admit(tx Tx) error {
-	if tx.Count() > 0 {
-		return nil
-	}
-	if err := s.upgraded(); err != nil {
-		return fmt.Errorf("the first customer %w", err)
-	}
-	return nil
-}
-
-// admitTerms refuses a new pending change, cap or billing year while an older process runs.
-// Removing one is always possible.
-func (s *Store) admitTerms(w *Write) error {
-	old, isNew := cmp.Or(w.Old, &directory.Customer{}), false
-	if start := w.Customer.BillingYearStart; start != "" && start != old.BillingYearStart {
-		if err := s.knowResetDates(); err != nil {
-			return fmt.Errorf("%s %w", directory.FieldBillingYearStart, err)
-		}
-	}
-
-	for name, p := range w.Customer.Pending {
-		isNew = isNew || !p.Equal(old.Pending[name])
-	}
-	for meter, limit := range w.Customer.Caps {
-		before, had := old.Caps[meter]
-		isNew = isNew || !had || limit != before
-	}
-	if !isNew {
-		return nil
-	}
-	if err := s.knowSubscriptions(); err != nil {
-		return fmt.Errorf("a pending change or a cap %w", err)
-	}
-	return nil
 }
 
 // now is the time as PostgreSQL keeps it.

@@ -54,8 +54,6 @@ type bundle struct {
 	usage    usageStore
 	blocks   *blocklist.Store
 	region   *region
-	// outdated is what Config.Upgraded returns.
-	outdated error
 }
 
 func inMemory(tb testing.TB) *bundle {
@@ -85,12 +83,10 @@ func setup(tb testing.TB, backend customers.Backend, policies *policystore.Store
 	policies.ProtectUsage(struct {
 		*usage.Ledger
 		calendar.UseReader
-	}{b.ledger, b}, func() error { return nil })
+	}{b.ledger, b})
 	b.blocks = blocklist.New(blocklist.NewMemory(policies), func() {})
 	b.Store = customers.New(customers.Config{
 		Backend: backend, Policies: policies, Ledger: b.ledger, Usage: entries, Blocks: b.blocks, Denials: denials.NewMemory(),
-		Upgraded: func() error { return b.outdated }, KnowSubscriptions: func() error { return b.outdated },
-		KnowMeterCalendars: func() error { return b.outdated }, KnowResetDates: func() error { return b.outdated },
 	})
 	policies.UseCalendars(b.Schedule)
 	b.apply(tb, plans)

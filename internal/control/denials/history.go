@@ -45,8 +45,6 @@ type History struct {
 		Owner(ctx context.Context, key keyhash.Hash) (directory.Customer, directory.Key, error)
 	}
 	Policies func(context.Context) (quota.Set, error)
-	// Upgraded fails while a live process is too old for the history by minute.
-	Upgraded func() error
 	// Retention of 0 keeps no minutes.
 	Retention time.Duration
 }

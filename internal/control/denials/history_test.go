@@ -56,7 +56,7 @@ func newHistory(s denials.Store) denials.History {
 	set := quota.Set{Policies: []quota.Policy{{ID: "burst", Key: []string{"session"}, Secret: []string{"session"}}}}
 	return denials.History{
 		Store: s, Customers: onlyAcme{}, Retention: denials.DefaultRetention,
-		Policies: func(context.Context) (quota.Set, error) { return set, nil }, Upgraded: func() error { return nil },
+		Policies: func(context.Context) (quota.Set, error) { return set, nil },
 	}
 }
 

@@ -173,8 +173,6 @@ func TestMistakesAreNamed(t *testing.T) {
 	assert.NotContains(t, warningsFor("apiKey", "sk_acem"), "sk_acem")
 	assert.Empty(t, warningsFor("customer", "acme"))
 	assert.Empty(t, warningsFor("apiKey", "sk_acme"))
-	h.Upgraded = func() error { return assert.AnError }
-	assert.Contains(t, search(t, h, denials.Query{}).Warnings[0], "too old")
 	for field, row := range map[string]denial.Row{
 		"minute": rowOf(minutesAgo(-2*24*60), burst, "", 1), "denied": rowOf(minutesAgo(0), burst, "", 0), "subject": rowOf(minutesAgo(0), burst, "", 1, "no pair"),
 	} {

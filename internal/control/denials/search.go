@@ -110,9 +110,6 @@ func (h History) Search(ctx context.Context, q Query) (r Result, err error) {
 		return r, err
 	}
 	r.Range, r.Warnings = h.complete(q)
-	if h.Upgraded() != nil {
-		r.Warnings = append(r.Warnings, "some nodes or coordinators are too old for this history, so it may lack their denials; see weir doctor")
-	}
 	conditions, err := h.conditions(ctx, q)
 	if err != nil {
 		return r, err

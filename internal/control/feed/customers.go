@@ -12,8 +12,6 @@ import (
 // customerFeed is one node's position in the customer directory.
 type customerFeed struct {
 	changes directory.Feed
-	// older says that the node knows no directory, and is sent nothing.
-	older bool
 
 	started  bool
 	position int64
@@ -23,7 +21,7 @@ type customerFeed struct {
 
 // newCustomerFeed resumes at the node's position if its copy is complete and the database still has the history that led to it.
 func (f *Feed) newCustomerFeed(ctx context.Context, s *stream, asked *weirv1.DirectoryPosition) (*customerFeed, error) {
-	customers := &customerFeed{changes: f.Customers, older: asked == nil}
+	customers := &customerFeed{changes: f.Customers}
 	if asked.GetChange() <= 0 || asked.GetAbridged() {
 		return customers, nil
 	}
@@ -37,9 +35,6 @@ func (f *Feed) newCustomerFeed(ctx context.Context, s *stream, asked *weirv1.Dir
 
 // fill adds the next page of changes to a message. The first message always gets one.
 func (f *customerFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
-	if f.older {
-		return nil
-	}
 	first := !f.started
 	f.started = true
 

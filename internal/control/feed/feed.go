@@ -55,6 +55,9 @@ func (f *Feed) Follow(ctx context.Context, node Follower, send func(*weirv1.Foll
 	if node.Request.GetRegion() == "" {
 		return fmt.Errorf("%w: region is missing; send the node's region", quota.ErrInvalid)
 	}
+	if err := wire.CheckAge(node.Features); err != nil {
+		return fmt.Errorf("this node %w", err)
+	}
 	return f.serve(ctx, node.Authorise, func(ctx context.Context, s *stream) error { return f.follow(ctx, s, node, send) })
 }
 
@@ -72,7 +75,7 @@ func (f *Feed) follow(ctx context.Context, s *stream, node Follower, send func(*
 		region    = node.Request.GetRegion()
 		known     = position(node.Request.GetPosition())
 		policies  = policyFeed{store: f.Policies, installation: f.Installation, features: node.Features, region: region, address: node.Address}
-		overrides = overrideFeed{store: f.Policies, older: !wire.Supports(node.Features, wire.FeatureSchedules)}
+		overrides = overrideFeed{store: f.Policies}
 		regions   = regionFeed{region: region}
 		shares    = shareFeed{store: f.Shares, region: region}
 		blocks    = blockFeed{store: f.Blocks}

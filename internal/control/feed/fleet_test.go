@@ -63,7 +63,7 @@ func follow(t *testing.T, f *feed.Feed, r *weirv1.FollowRequest) (messages <-cha
 	r.Region = "us"
 	r.Directory = &weirv1.DirectoryPosition{}
 	return open(t, func(ctx context.Context, send func(*weirv1.FollowResponse) error) error {
-		return f.Follow(ctx, feed.Follower{Request: r, Features: wire.FeatureSchedules, Authorise: authorised}, send)
+		return f.Follow(ctx, feed.Follower{Request: r, Features: wire.Features(), Authorise: authorised}, send)
 	})
 }
 

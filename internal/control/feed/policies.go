@@ -6,14 +6,12 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/model/mark"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -66,7 +64,7 @@ func (f *policyFeed) encode(ctx context.Context, set quota.Set) (e encodedPolici
 	}
 
 	e.unsupported = fleet.Unsupported(set.Policies, f.features)
-	set.Policies, _ = wire.SplitPolicies(set.Policies, f.features)
+	set.Policies = slices.DeleteFunc(slices.Clone(set.Policies), func(p quota.Policy) bool { return slices.Contains(e.unsupported, p.ID) })
 	e.set, err = json.Marshal(set)
 	return e, err
 }
@@ -89,11 +87,7 @@ func (f *shareFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowRespons
 
 // overrideFeed is one node's position in the overrides and schedules.
 type overrideFeed struct {
-	store *policystore.Store
-	// older says that the node lacks wire.FeatureSchedules, and would skip an override that carries another.
-	older bool
-	// held has the overrides whose standing one an older node is sent when they expire.
-	held     []quota.Override
+	store    *policystore.Store
 	position overridePosition
 }
 
@@ -101,7 +95,6 @@ type overridePosition struct{ overrides, schedules int64 }
 
 // overrideChanges lead from one position to next.
 type overrideChanges struct {
-	overrides                          []quota.Override
 	encodedOverrides, encodedSchedules []byte
 	next                               overridePosition
 }
@@ -114,17 +107,14 @@ func (f *overrideFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResp
 	}
 
 	f.position = changes.next
-	if f.older {
-		m.Overrides, err = encodeChanges(f.oneAtATime(changes.overrides))
-		return err
-	}
 	m.Overrides = changes.encodedOverrides
 	m.Schedules = changes.encodedSchedules
 	return nil
 }
 
 func (f *overrideFeed) read(ctx context.Context) (c overrideChanges, err error) {
-	c.overrides, c.next.overrides, err = f.store.ChangedOverrides(ctx, f.position.overrides)
+	var overrides []quota.Override
+	overrides, c.next.overrides, err = f.store.ChangedOverrides(ctx, f.position.overrides)
 	if err != nil {
 		return c, err
 	}
@@ -134,35 +124,12 @@ func (f *overrideFeed) read(ctx context.Context) (c overrideChanges, err error) 
 		return c, err
 	}
 
-	c.encodedOverrides, err = encodeChanges(c.overrides)
+	c.encodedOverrides, err = encodeChanges(overrides)
 	if err != nil {
 		return c, err
 	}
 	c.encodedSchedules, err = encodeChanges(schedules)
 	return c, err
-}
-
-// oneAtATime holds standing overrides back until they apply.
-func (f *overrideFeed) oneAtATime(changed []quota.Override) (send []quota.Override) {
-	var held []quota.Override
-	for _, o := range f.held {
-		switch {
-		case slices.ContainsFunc(changed, func(c quota.Override) bool { return c.Policy == o.Policy && slices.Equal(c.Key, o.Key) }):
-		case time.Now().Before(o.Expires):
-			held = append(held, o)
-		default:
-			send = append(send, *o.Standing)
-		}
-	}
-	for _, o := range changed {
-		if o.Standing != nil {
-			held = append(held, o)
-		}
-		o.Standing = nil
-		send = append(send, o)
-	}
-	f.held = held
-	return send
 }
 
 // regionFeed is what one node knows of the region list.

@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional"
 )
 
 // Unsupported returns the ids of the policies that a node with these features does not enforce in full.
@@ -29,8 +27,11 @@ func (f Fleet) Require(features ...string) error {
 		if m.Features == wire.Features() {
 			continue
 		}
+		if err := wire.CheckAge(m.Features); err != nil { // gossip refuses it, but the roster of its cluster lists it
+			return fmt.Errorf("cannot change, because %s %w", m.Describe(), err)
+		}
 		if missing := slices.DeleteFunc(slices.Clone(features), func(feature string) bool { return wire.Supports(m.Features, feature) }); len(missing) > 0 {
-			lacking = append(lacking, describeMember(m)+" lacks "+strings.Join(missing, ", "))
+			lacking = append(lacking, m.Describe()+" lacks "+strings.Join(missing, ", "))
 		}
 	}
 	if len(lacking) == 0 {
@@ -43,20 +44,12 @@ func (f Fleet) Require(features ...string) error {
 	return fmt.Errorf("%w: %s; upgrade first", wire.ErrOutdated, strings.Join(lacking, "; "))
 }
 
-func describeMember(m regional.Member) string {
-	kind := "node"
-	if m.Region == "" {
-		kind = "coordinator"
-	}
-	return fmt.Sprintf("%s %s (version %s)", kind, m.Name, cmp.Or(m.Version, "unknown"))
-}
-
 // LiveNodes lists the nodes for the ledger, which awaits their usage.
 func (f Fleet) LiveNodes() (nodes []report.LiveNode) {
 	for _, m := range f.View().Members {
 		if m.Region != "" {
 			nodes = append(nodes, report.LiveNode{
-				Region: m.Region, Name: m.Name, TellsBacklog: wire.Supports(m.Features, wire.FeatureRoutine), Holding: f.Holding != nil && f.Holding(m.Name),
+				Region: m.Region, Name: m.Name, Holding: f.Holding != nil && f.Holding(m.Name),
 			})
 		}
 	}

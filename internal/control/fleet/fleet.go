@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"sync"
-	"time"
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -17,9 +16,6 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
-
-// overrideDelay is the time within which a change normally reaches a node.
-const overrideDelay = 2 * time.Second
 
 // Fleet is a coordinator's client of all nodes.
 type Fleet struct {
@@ -49,11 +45,7 @@ func (f Fleet) Node(url string) weirv1connect.MonitorServiceClient {
 func (f Fleet) each(call func(weirv1connect.MonitorServiceClient) error) map[string]string {
 	reasons := map[string]string{}
 	for name, err := range CallEach(f.View().URLs, func(url string) error { return call(f.Node(url)) }) {
-		if wire.IsUnimplemented(err) {
-			reasons[name] = "is too old to answer; upgrade it"
-		} else {
-			reasons[name] = "does not answer: " + wire.Message(err)
-		}
+		reasons[name] = "does not answer: " + wire.Message(err)
 	}
 	return reasons
 }
@@ -86,9 +78,6 @@ func (f Fleet) AwaitNumbers(ctx context.Context, policy string, attributes map[s
 	defer cancel()
 	return f.each(func(node weirv1connect.MonitorServiceClient) error {
 		_, err := node.AwaitNumbers(ctx, &weirv1.AwaitNumbersRequest{Policy: policy, Attributes: attributes, Numbers: text})
-		if wire.IsUnimplemented(err) {
-			background.Sleep(ctx, overrideDelay)
-		}
 		return err
 	}), nil
 }

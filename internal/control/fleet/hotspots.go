@@ -29,13 +29,9 @@ func (f Fleet) Sample(ctx context.Context, seconds int32) (s Sample) {
 	var mu sync.Mutex
 	missing := f.each(func(node weirv1connect.MonitorServiceClient) error {
 		r, err := node.SampleKeys(ctx, &weirv1.SampleKeysRequest{Seconds: seconds})
-		subjects := r.GetSubjects()
-		if len(subjects) == 0 {
-			subjects = wire.SubjectsOfKeys(r.GetKeys())
-		}
 		mu.Lock()
 		defer mu.Unlock()
-		s.Keys, s.Subjects = append(s.Keys, r.GetKeys()...), append(s.Subjects, subjects...)
+		s.Keys, s.Subjects = append(s.Keys, r.GetKeys()...), append(s.Subjects, r.GetSubjects()...)
 		return err
 	})
 	return Sample{SumHotSpots(s.Keys), wire.SumSubjects(s.Subjects), missing}

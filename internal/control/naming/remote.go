@@ -74,7 +74,7 @@ func Nodes(view func() *regional.View, client *http.Client, except string) Sourc
 		background.Parallel(nodes, func(i int, node string) {
 			var err error
 			answers[i], err = askNode(ctx, weirv1connect.NewNameServiceClient(client, urls[node]), identifiers)
-			if err != nil && !wire.IsUnimplemented(err) {
+			if err != nil {
 				errs[i] = fmt.Errorf("node %s does not answer", node)
 			}
 		})

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/weirhq/weir/internal/model/fill"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -23,7 +22,7 @@ func (e *Editor) fillNamed(ids []string) fill.Planner {
 				plan.Warnings = append(plan.Warnings, r.recoveryWarning())
 			}
 		}
-		return plan, e.checkFills(after, ids)
+		return plan, checkFills(after, ids)
 	}
 }
 
@@ -42,7 +41,7 @@ func (e *Editor) fillRaised(before, after quota.Set) (fill.Plan, error) {
 	if len(plan.Policies) == 0 {
 		plan.Warnings = append(plan.Warnings, "fill: this rollback raises no bucket that can be filled, so it fills none; weir policy fill ID needs no rollback")
 	}
-	return plan, e.checkFills(after, plan.Policies)
+	return plan, checkFills(after, plan.Policies)
 }
 
 // adviseFill plans a plain rollback.
@@ -55,10 +54,7 @@ func adviseFill(before, after quota.Set) (plan fill.Plan, err error) {
 	return plan, nil
 }
 
-func (e *Editor) checkFills(set quota.Set, ids []string) error {
-	if len(ids) == 0 {
-		return nil
-	}
+func checkFills(set quota.Set, ids []string) error {
 	for _, id := range ids {
 		switch p := set.Policy(id); {
 		case p == nil:
@@ -67,9 +63,6 @@ func (e *Editor) checkFills(set quota.Set, ids []string) error {
 			return fmt.Errorf("%w: fill: policy %s is neither a sliding log nor a token bucket without maxWait; "+
 				"raise its limit, or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
 		}
-	}
-	if err := e.Fleet.Require(wire.FeatureFills); err != nil {
-		return fmt.Errorf("fill %w", err)
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/internal/control/naming"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -59,12 +58,6 @@ func (e *Editor) SetOverride(ctx context.Context, o quota.Override, remove polic
 
 // setOverride replaces the digests in the override's key.
 func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove policystore.OverrideKind) (warnings []string, err error) {
-	if o.Numbers != nil && o.Numbers.ResetDate != "" {
-		if err := e.Fleet.Require(wire.FeatureResetDate); err != nil {
-			return nil, fmt.Errorf("resetDate %w", err)
-		}
-	}
-
 	keys, err := e.overrideKeys(ctx)
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 				return nil, warnings, errUnreadable(name, err)
 			}
 			keepers = append(keepers, k)
-		} else if !wire.IsNotFound(err) && !wire.IsUnimplemented(err) {
+		} else if !wire.IsNotFound(err) {
 			warnings = append(warnings, fmt.Sprintf("node %s may have a newer copy, but does not answer: %s", name, wire.Message(err)))
 		}
 	}

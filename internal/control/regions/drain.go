@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -79,9 +78,6 @@ func (t *Topology) mayDrain(ctx context.Context, name string) error {
 			return wire.FailedPrecondition("region %s is unreachable, and would not learn of the drain; restore it, or run weir region remove %[1]s", r.Name)
 		}
 	}
-	if err := t.Fleet.Require(wire.FeatureRegions); err != nil {
-		return fmt.Errorf("draining a region %w", err)
-	}
 	return nil
 }
 
@@ -106,9 +102,6 @@ func (t *Topology) Remove(ctx context.Context, c Change) error {
 	if len(running) > 0 {
 		return wire.FailedPrecondition("region %s still has running nodes: %s; run weir region drain, and stop them first", c.Name, strings.Join(running, ", "))
 	}
-	if err := t.Fleet.Require(wire.FeatureRegions); err != nil {
-		return fmt.Errorf("removing a region %w", err)
-	}
 	if err := t.retire(ctx, c.to(quota.RegionRemoved)); err != nil {
 		return err
 	}
@@ -123,7 +116,7 @@ func (t *Topology) runningNodes(ctx context.Context, region string) ([]string, e
 		_, err := node.Probe(ctx, &weirv1.ProbeRequest{})
 		return err
 	})
-	maps.DeleteFunc(nodes, func(name, _ string) bool { return failed[name] != nil && !wire.IsUnimplemented(failed[name]) })
+	maps.DeleteFunc(nodes, func(name, _ string) bool { return failed[name] != nil })
 	if len(nodes) > 0 {
 		return slices.Sorted(maps.Keys(nodes)), nil
 	}

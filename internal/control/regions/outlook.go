@@ -2,12 +2,10 @@ package regions
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/share"
-	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // Outlook is where the shares of a policy are going, for an operator.
@@ -30,10 +28,10 @@ func (t *Topology) Outlook(policy string) Outlook {
 	if found.Wait == nil {
 		return Outlook{Target: found.Target}
 	}
-	return Outlook{Target: found.Target, Reason: found.Wait.Reason, Message: t.explainWait(found.Wait)}
+	return Outlook{Target: found.Target, Reason: found.Wait.Reason, Message: explainWait(found.Wait)}
 }
 
-func (t *Topology) explainWait(w *share.Wait) string {
+func explainWait(w *share.Wait) string {
 	nextStep := "the next step is at " + w.Until.UTC().Format(time.DateTime) + " UTC, when the buckets have refilled"
 
 	switch w.Reason {
@@ -45,23 +43,10 @@ func (t *Topology) explainWait(w *share.Wait) string {
 		return "--policies is set on " + firstFew(w.Names) + "; use --coordinator instead"
 	case share.NotHeard:
 		return "the shares may not have reached " + firstFew(w.Names) + "; check the link to the coordinators"
-	case share.OldProcess:
-		return "0.9.0 or older runs on " + firstFew(t.lacking(wire.FeatureStoredShares)) + ", so " + nextStep
 	case share.Refill:
 		return "the policy has subBuckets or borrowWait: 0s, so " + nextStep
 	}
 	return string(w.Reason)
-}
-
-// lacking returns the sorted names of the members without a feature.
-func (t *Topology) lacking(feature string) (names []string) {
-	for _, m := range t.Fleet.View().Members {
-		if !wire.Supports(m.Features, feature) {
-			names = append(names, m.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 func firstFew(names []string) string {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/internal/control/fleet"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -98,7 +97,6 @@ func (t *Topology) ReportFirst(ctx context.Context, node coordinator.Node, deman
 // Rebalance moves the shares towards the demand of each interval, until ctx ends.
 func (t *Topology) Rebalance(ctx context.Context, interval time.Duration) {
 	c := coordinator.New(observed{t.Shares, t}, t.Store, t.Fleet.Living, interval)
-	c.SharesAreStored = func() bool { return t.Fleet.Require(wire.FeatureStoredShares) == nil }
 	c.AskNodes = t.Fleet.AskShares
 	t.rebalancer.Store(c)
 	_ = c.Run(ctx) // returns the error of ctx

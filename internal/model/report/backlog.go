@@ -118,8 +118,6 @@ func LifeEnded(earlier, later []string) bool {
 // LiveNode is a node that gossip lists.
 type LiveNode struct {
 	Region, Name string
-	// TellsBacklog is false for an older version.
-	TellsBacklog bool
 	// Holding says that the node has lately admitted usage that Redis may lack.
 	Holding bool
 }

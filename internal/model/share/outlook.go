@@ -23,7 +23,7 @@ type Wait struct {
 	Reason Reason
 	// Names are the regions or nodes that the reason is about, sorted.
 	Names []string
-	// Until is the earliest time of the next step, for OldProcess and Refill.
+	// Until is the earliest time of the next step, for Refill.
 	Until time.Time
 }
 
@@ -39,8 +39,6 @@ const (
 	PolicyFile Reason = "policy-file"
 	// NotHeard means that a node may not know its shares.
 	NotHeard Reason = "not-heard"
-	// OldProcess means that buckets must refill between steps, because a process stores no shares.
-	OldProcess Reason = "old-process"
-	// Refill means that they must do so because of the policy's own settings.
+	// Refill means that buckets must refill between steps, because of the policy's own settings.
 	Refill Reason = "refill"
 )

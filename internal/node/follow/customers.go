@@ -1,10 +1,8 @@
 package follow
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/node/lookup"
@@ -84,27 +82,4 @@ func (c *customerCopy) bytes() int {
 		n += loading.Size().Bytes
 	}
 	return n
-}
-
-// olderCoordinatorStay is how long a node with customers follows a coordinator that sends no changes of them.
-const olderCoordinatorStay = 30 * time.Second
-
-var errOlderCoordinator = errors.New("the coordinator is too old to send customers; upgrade it")
-
-// stayWithOlder returns an error when the node should leave a coordinator that does not know the
-// directory. Only after asking all other coordinators does a node without a copy assume an empty one.
-func (f *Follower) stayWithOlder(url string, connected time.Time) error {
-	table := f.customers.table
-	if table.Loaded() && table.Size().Records == 0 {
-		return nil
-	}
-	if !f.older[url] && len(f.Coordinators) > 1 || time.Since(connected) > olderCoordinatorStay {
-		f.older[url] = true
-		return errOlderCoordinator
-	}
-	if !table.Loaded() {
-		table.Replace(lookup.New())
-		f.changed.Store(true)
-	}
-	return nil
 }

@@ -172,25 +172,9 @@ func TestAnOverridesChangeIsAppended(t *testing.T) {
 	send(&weirv1.FollowResponse{}, override(0, 8))
 	f.save(t.Context())
 	f.Finish(t.Context())
-	assert.NoFileExists(t, file+journalSuffix, "an older version reads only the snapshot")
+	assert.NoFileExists(t, file+journalSuffix)
 	require.NoError(t, os.WriteFile(file+journalSuffix, journal, 0o600))
 	assert.Equal(t, []float64{8, 20, 5}, capacities(), "a journal that is left from an earlier snapshot")
-}
-
-func TestANodePrefersACoordinatorThatKnowsCustomers(t *testing.T) {
-	f := startFrom(t, "")
-	f.Coordinators = []string{"a", "b"}
-	for _, url := range f.Coordinators {
-		require.ErrorIs(t, f.stayWithOlder(url, time.Now()), errOlderCoordinator)
-		require.False(t, f.Limiter.Customers.Loaded())
-	}
-	require.NoError(t, f.stayWithOlder("a", time.Now()))
-	require.True(t, f.Limiter.Customers.Loaded())
-	require.NoError(t, f.stayWithOlder("a", time.Now().Add(-time.Hour)), "an empty directory misses nothing")
-
-	f.mustTake(t, customers(1, 1, "free", 1), true, false)
-	require.ErrorIs(t, f.stayWithOlder("a", time.Now().Add(-time.Hour)), errOlderCoordinator)
-	assert.Equal(t, "free", f.planOf("1"))
 }
 
 func TestALoadIsMeasuredWhileItTakesTheTablesPlace(t *testing.T) {

@@ -57,7 +57,7 @@ type Config struct {
 
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
-	f := &Follower{Config: c, auditors: failover.List{URLs: c.Coordinators}, measured: time.Now(), older: map[string]bool{}}
+	f := &Follower{Config: c, auditors: failover.List{URLs: c.Coordinators}, measured: time.Now()}
 	f.policySources.URLs = c.Coordinators
 	f.tokenSources.URLs = c.Coordinators
 	f.Installation = cmp.Or(c.Installation, &Installation{})
@@ -97,7 +97,6 @@ type Follower struct {
 
 	customers customerCopy
 	kept      keptCopy
-	older     map[string]bool // the coordinators that sent no directory
 
 	regions      []string    // in the snapshot
 	changed      atomic.Bool // since the snapshot was written

@@ -2,8 +2,8 @@ package follow
 
 import (
 	"context"
+	"fmt"
 	"sync"
-	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -25,13 +25,11 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	defer reports.Wait()
 	defer cancel()
 	rollCall := make(chan struct{}, 1)
-	connected, older := time.Now(), false
 	for first := true; stream.Receive(); first = false {
-		err := f.take(stream.Msg(), first)
-		if older = older || first && stream.Msg().GetDirectory() == nil; older && err == nil {
-			err = f.stayWithOlder(url, connected)
+		if first && stream.Msg().GetDirectory() == nil {
+			return fmt.Errorf("the coordinator %w", wire.CheckAge(""))
 		}
-		if err != nil {
+		if err := f.take(stream.Msg(), first); err != nil {
 			return err
 		}
 		heard()

@@ -18,7 +18,6 @@ import (
 	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/mark"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -29,13 +28,12 @@ const saveEvery = 2 * time.Second
 // Snapshot is the file that a node starts from when no coordinator answers.
 type Snapshot struct {
 	Set quota.Set `json:"set"`
-	// Extended holds the policies that the first release cannot run. It does not read
-	// this field, so a node that is rolled back still starts.
+	// Extended is only read. Releases up to 0.11.0 wrote most policies here.
 	Extended  []quota.Policy     `json:"extendedPolicies,omitempty"`
 	Overrides []quota.Override   `json:"overrides"`
 	Regions   []string           `json:"regions"`
 	Shares    map[string]float64 `json:"shares"`
-	// Layered repeats the overrides that carry a standing one. Overrides has them without it, since older versions would skip them.
+	// Layered is only read. Releases up to 0.11.0 wrote the overrides that carry a standing one here, and without it in Overrides.
 	Layered   []quota.Override `json:"layeredOverrides,omitempty"`
 	Schedules []quota.Schedule `json:"schedules,omitempty"`
 	Blocks    []block.Change   `json:"blocks,omitempty"`
@@ -136,7 +134,7 @@ func (f *Follower) save(ctx context.Context) {
 	}
 }
 
-// foldJournal makes the next save write the whole snapshot if it has a journal, which older versions do not read.
+// foldJournal makes the next save write the whole snapshot if it has a journal, so that a stopped node leaves one file.
 func (f *Follower) foldJournal() {
 	if f.snapshotFile.changes > 0 {
 		f.changed.Store(true)
@@ -176,15 +174,11 @@ func (f *Follower) saveSnapshot() (err error) {
 func (f *Follower) saveWhole(s *Snapshot) error {
 	index := f.Limiter.Index()
 	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
+	s.Set.Policies = index.Set().Policies
 	s.Set.Keying = index.Set().Keying
 	s.Generations = index.Generations
 	s.Blocks = f.Limiter.Blocks.All(time.Now())
-	for i, o := range s.Overrides {
-		if o.Standing != nil {
-			s.Layered, s.Overrides[i].Standing = append(s.Layered, o), nil
-		}
-	}
-	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
+
 	size, err := s.write(f.Snapshot, (*os.File).Sync)
 	if err != nil {
 		return err

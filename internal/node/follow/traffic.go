@@ -11,7 +11,6 @@ import (
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/model/activity"
 	"github.com/weirhq/weir/internal/node/traffic"
-	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // newTrafficReporter hands each report to the first coordinator that takes it.
@@ -25,7 +24,7 @@ func (f *Follower) newTrafficReporter() *traffic.Reporter {
 			_, err := internalv1connect.NewTrafficReportServiceClient(f.Client, url).ReportTraffic(ctx, request)
 			return err
 		})
-		if err != nil && ctx.Err() == nil && !wire.IsUnimplemented(err) {
+		if err != nil && ctx.Err() == nil {
 			log.WarnTo(ctx, f.Logger, "cannot report traffic; its history may get a hole", "error", err)
 		}
 		return err

@@ -20,7 +20,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	usage := Usage{Ledger: s.Ledger, Plans: s.Plans, Names: s.Names, Customers: s.Customers, Held: s.Held}
 	restores, forNodes := Restores{Store: store, Review: s.Recovery, Installation: s.Installation}, ownNodes(s.Installation)
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(Policies{s.Policies}, options))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(Tokens{Store: store, Require: s.Topology.Fleet.Require}, options))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(Tokens{Store: store}, options))
 	mux.Handle(weirv1connect.NewAuditServiceHandler(Audit{store}, options))
 	mux.Handle(forNodes(weirv1connect.NewAccessServiceHandler(Access{Store: store, Feed: s.Feed}, options)))
 	mux.Handle(weirv1connect.NewRestoreServiceHandler(restores, options))

@@ -58,7 +58,7 @@ func TestFollow(t *testing.T) {
 	_, handler := weirv1connect.NewCoordinatorServiceHandler(services.Coordinator{Feed: c})
 	server := httptest.NewServer(handler)
 	defer server.Close()
-	stream, err := weirv1connect.NewCoordinatorServiceClient(server.Client(), server.URL).Follow(ctx, &weirv1.FollowRequest{Region: "us"})
+	stream, err := weirv1connect.NewCoordinatorServiceClient(server.Client(), server.URL).Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: "us"})
 	if err != nil {
 		t.Fatal(err)
 	}

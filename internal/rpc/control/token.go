@@ -2,31 +2,20 @@ package control
 
 import (
 	"context"
-	"fmt"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/auth"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 )
 
 // Tokens is TokenService.
 type Tokens struct {
 	Store *policystore.Store
-	// Require, when set, fails while a live member lacks one of the features.
-	Require func(features ...string) error
 }
 
 // CreateToken makes a token and returns its secret.
 func (t Tokens) CreateToken(ctx context.Context, req *weirv1.CreateTokenRequest) (*weirv1.CreateTokenResponse, error) {
 	m := req.GetToken()
-	// An older process would refuse all calls of the token, and a client that fails open would then limit nobody.
-	if m.GetRole() == directory.ManagerRole && t.Require != nil {
-		if err := t.Require(wire.FeatureManagers); err != nil {
-			return nil, fmt.Errorf("role %s %w", m.GetRole(), err)
-		}
-	}
 	create := t.Store.CreateTokenAs
 	if auth.IsBootstrap(ctx) {
 		create = t.Store.BootstrapToken

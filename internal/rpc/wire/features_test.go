@@ -6,21 +6,27 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/quota"
 )
 
-func TestOlderNodesLackDenialsAndLocks(t *testing.T) {
-	p := &quota.Policy{LockFor: 1, Denial: quota.Denial{Status: 402}}
-	assert.Equal(t, []string{"denial", "lockFor"}, MissingFeatures(p, namedFeatures+",11"), "as 0.6.0 announces them")
-	leased := &quota.Policy{Algorithm: quota.Quota, Enforcement: quota.Leased}
-	assert.Equal(t, []string{"leasedQuota"}, MissingFeatures(leased, namedFeatures+",14"), "as 0.7.0 announces them")
+func TestPeersOfTheLastReleaseAreTheOldest(t *testing.T) {
+	const lastRelease = namedFeatures + ",20"
+	assert.NoError(t, CheckAge(Features()))
+	assert.NoError(t, CheckAge(lastRelease))
+	for _, announced := range []string{"", namedFeatures, namedFeatures + ",19"} {
+		assert.ErrorIs(t, CheckAge(announced), ErrOutdated, announced)
+	}
+
+	policies, err := quota.Parse([]byte("- { id: p, key: ip, ipv6Prefix: 128, limit: 1/s, onStoreFailure: open }"))
+	require.NoError(t, err)
+	assert.Equal(t, []string{FeatureKeyDefaults}, MissingFeatures(&policies[0], lastRelease))
 }
 
 func TestNewFeaturesAreAnnouncedAsOneNumber(t *testing.T) {
 	assert.Len(t, namedFeatures, 187, "add a new feature to numberedFeatures")
-	own := []string{FeatureSchedules, FeatureRegions, FeatureWithdrawals, FeatureBackups, FeatureCustomers}
-	for _, feature := range slices.Concat(quota.SupportedFeatures(), own, numberedFeatures) {
+	for _, feature := range slices.Concat(quota.SupportedFeatures(), numberedFeatures) {
 		assert.True(t, Supports(Features(), feature), "add %s to numberedFeatures", feature)
 	}
 
@@ -36,6 +42,6 @@ func TestNewFeaturesAreAnnouncedAsOneNumber(t *testing.T) {
 		announce(2):   {true, true, true},
 		announce(900): {true, true, true},
 	} {
-		assert.Equal(t, want, [3]bool{Supports(announced, FeatureCustomers), Supports(announced, "next"), Supports(announced, "last")}, announced)
+		assert.Equal(t, want, [3]bool{Supports(announced, "customers"), Supports(announced, "next"), Supports(announced, "last")}, announced)
 	}
 }

@@ -51,30 +51,6 @@ func SumSubjects(subjects []*weirv1.HotSubject) (sums []*weirv1.HotSubject) {
 	return sums
 }
 
-// SubjectsOfKeys stands in for an older node or coordinator, which lists each limit by itself and has no
-// names for its values. Since a check may have met several limits of a subject, the largest counts are taken.
-func SubjectsOfKeys(keys []*weirv1.HotSpot) []*weirv1.HotSubject {
-	var subjects []*weirv1.HotSubject
-	for _, k := range keys {
-		i := slices.IndexFunc(subjects, func(s *weirv1.HotSubject) bool { return slices.Equal(s.GetSubject(), k.GetCustomer()) })
-		if i < 0 {
-			i = len(subjects)
-			subjects = append(subjects, &weirv1.HotSubject{Subject: k.GetCustomer(), Attributes: k.GetAttributes(), Sealed: k.GetSealed()})
-		}
-		s := subjects[i]
-		s.Checks = max(s.GetChecks(), k.GetChecks())
-		if k.GetShadow() {
-			s.ShadowDenied = max(s.GetShadowDenied(), k.GetDenied())
-		} else {
-			s.Denied = max(s.GetDenied(), k.GetDenied())
-		}
-		if !slices.ContainsFunc(s.GetPolicies(), func(p *weirv1.HotPolicy) bool { return p.GetId() == k.GetPolicy() }) {
-			s.Policies = append(s.Policies, &weirv1.HotPolicy{Id: k.GetPolicy(), Shadow: k.GetShadow(), Denied: k.GetDenied() > 0})
-		}
-	}
-	return subjects
-}
-
 // HottestSubjects returns the n busiest subjects, and the n most denied of the others.
 func HottestSubjects(subjects []*weirv1.HotSubject, n int) []*weirv1.HotSubject {
 	return Hottest(subjects, n, (*weirv1.HotSubject).GetChecks, AnyDenied)

@@ -10,13 +10,12 @@ import (
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
-func TestAnOlderNodesLimitsBecomeOneRowPerSubject(t *testing.T) {
+func TestTheNodesCountsBecomeOneRowPerSubject(t *testing.T) {
 	node := func(denied int64) []*weirv1.HotSubject {
-		return wire.SubjectsOfKeys([]*weirv1.HotSpot{
-			{Policy: "burst", Customer: []string{"acme"}, Checks: 10},
-			{Policy: "monthly", Customer: []string{"acme"}, Checks: 10, Denied: denied},
-			{Policy: "trial", Customer: []string{"globex"}, Checks: 3, Denied: 2, Shadow: true},
-		})
+		return []*weirv1.HotSubject{
+			{Subject: []string{"acme"}, Checks: 10, Denied: denied, Policies: []*weirv1.HotPolicy{{Id: "burst"}, {Id: "monthly", Denied: denied > 0}}},
+			{Subject: []string{"globex"}, Checks: 3, ShadowDenied: 2, Policies: []*weirv1.HotPolicy{{Id: "trial", Shadow: true, Denied: true}}},
+		}
 	}
 	var rows []string
 	for _, s := range wire.SumSubjects(append(node(0), node(4)...)) {

@@ -188,7 +188,7 @@ func (c *forgetfulCluster) liveNodes() (live []report.LiveNode) {
 	for _, region := range forgetfulRegions {
 		for _, h := range c.hosts[region] {
 			if n := c.slot(h).Load(); n != nil {
-				live = append(live, report.LiveNode{Region: n.Region, Name: n.Node, TellsBacklog: true, Holding: h.holding.Load()})
+				live = append(live, report.LiveNode{Region: n.Region, Name: n.Node, Holding: h.holding.Load()})
 			}
 		}
 	}

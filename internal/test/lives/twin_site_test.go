@@ -151,7 +151,7 @@ func (s *site) startCoordinator() (stop func()) {
 	s.ledger = stores.Ledger
 	s.ledger.Backlogs().UseNodes(func() (live []report.LiveNode) {
 		for _, m := range s.view.Load().Members {
-			live = append(live, report.LiveNode{Region: m.Region, Name: m.Name, TellsBacklog: true})
+			live = append(live, report.LiveNode{Region: m.Region, Name: m.Name})
 		}
 		return live
 	})

@@ -17,8 +17,10 @@ type progress struct {
 	region string
 	// until is zero if nothing is known of the region.
 	until time.Time
-	// down says that the region has no live node, silent that a node has stopped calling, and older that a node tells no backlog.
-	down, silent, older bool
+	// down says that the region has no live node, and silent that a node has stopped calling.
+	down, silent bool
+	// unlisted says that no node is known, so that only a checkpoint vouches for the region.
+	unlisted bool
 	// untold names a node that only gossip knows, if there is one.
 	untold string
 }
@@ -52,7 +54,7 @@ func (t *Tracker) CompleteUntil(ctx context.Context) (time.Time, error) {
 		return time.Time{}, err
 	}
 	for _, p := range s.regions {
-		if p.older && !p.until.IsZero() {
+		if p.unlisted && !p.until.IsZero() {
 			p.until = p.until.Add(-maxLag)
 		}
 		until = earlier(until, p.until)
@@ -74,11 +76,10 @@ func (t *Tracker) CompleteUntil(ctx context.Context) (time.Time, error) {
 func (t *Tracker) progress(states map[string]quota.RegionState, checkpoints map[string]time.Time, told map[string]runs, live []report.LiveNode) (all []progress) {
 	for _, region := range slices.Sorted(maps.Keys(states)) {
 		nodes := slices.DeleteFunc(slices.Clone(live), func(n report.LiveNode) bool { return n.Region != region })
-		tells := slices.ContainsFunc(nodes, func(n report.LiveNode) bool { return n.TellsBacklog })
-		p, waits := progress{region: region, until: checkpoints[region], silent: true, older: !tells}, false
-		if rs := told[region]; !rs.heard().IsZero() && (tells || len(nodes) == 0) {
+		p, waits := progress{region: region, until: checkpoints[region], silent: true, unlisted: len(nodes) == 0}, false
+		if rs := told[region]; !rs.heard().IsZero() {
 			p, waits = progressOf(rs, nodes)
-		} else if p.until.IsZero() && !tells && (len(nodes) > 0 || t.witness.live == nil) { // versions before 0.3.0 add no checkpoints
+		} else if p.until.IsZero() && t.witness.live == nil { // without gossip, nobody can be awaited
 			p.until = time.Now()
 		}
 		p.down = t.witness.live != nil && len(nodes) == 0
@@ -91,7 +92,7 @@ func (t *Tracker) progress(states map[string]quota.RegionState, checkpoints map[
 
 // progressOf combines the runs of one region's nodes. waits is false if none of them can have unreported usage.
 func progressOf(rs runs, live []report.LiveNode) (p progress, waits bool) {
-	p = progress{region: rs[0].Region, until: rs.heard(), older: slices.ContainsFunc(live, func(n report.LiveNode) bool { return !n.TellsBacklog })}
+	p = progress{region: rs[0].Region, until: rs.heard()}
 	scanned := rs.scanned()
 	for i := range rs {
 		run := &rs[i]
@@ -140,8 +141,7 @@ type scanAdvice struct {
 func adviseScans(regions map[string]runs, live []report.LiveNode) *scanAdvice {
 	advice := &scanAdvice{at: time.Now(), canWait: map[string]bool{}}
 	for region, rs := range regions {
-		older := slices.ContainsFunc(live, func(n report.LiveNode) bool { return n.Region == region && !n.TellsBacklog })
-		advice.canWait[region] = !older && !slices.ContainsFunc(rs, func(run report.NodeBacklog) bool { return rs.needsScan(&run, live) })
+		advice.canWait[region] = !slices.ContainsFunc(rs, func(run report.NodeBacklog) bool { return rs.needsScan(&run, live) })
 	}
 	return advice
 }

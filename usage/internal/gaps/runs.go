@@ -51,7 +51,7 @@ func (rs runs) replaced(run *report.NodeBacklog) bool {
 }
 
 func (rs runs) running(run *report.NodeBacklog, live []report.LiveNode) bool {
-	listed := slices.ContainsFunc(live, func(n report.LiveNode) bool { return n.Region == run.Region && n.Name == run.Node && n.TellsBacklog })
+	listed := slices.ContainsFunc(live, func(n report.LiveNode) bool { return n.Region == run.Region && n.Name == run.Node })
 	return listed && run.Ending != report.Saved && !rs.replaced(run)
 }
 

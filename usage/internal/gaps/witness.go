@@ -96,9 +96,6 @@ func (t *Tracker) addUntold(ctx context.Context, regions map[string]runs, live [
 		id := nodeID{n.Region, n.Name}
 		rs := regions[n.Region]
 		last := rs.newestOf(n.Name)
-		if !n.TellsBacklog {
-			continue
-		}
 		if !last.Heard.IsZero() && !last.Ended() {
 			t.untold.awaited[id] = last.Heard
 			continue
