@@ -32,7 +32,7 @@ type Limit struct {
 	Full time.Duration
 }
 
-// Rebalance returns the shares that change.
+// rebalancing is one look at all policies.
 //
 // A new policy begins with even shares. Then they follow the demand, a step in each
 // interval, or in each refill of the limit when that takes longer. They stand still
@@ -40,18 +40,6 @@ type Limit struct {
 // it, and while a region is missing. When that has lasted for an interval the region
 // is gone, and the others get its share at once. One that is new, or comes back,
 // begins with nothing, borrows, and grows in steps.
-func Rebalance(s State, limits map[string]Limit, v View, interval time.Duration) Changes {
-	paces := make(map[string]pace, len(limits))
-	for policy, l := range limits {
-		paces[policy] = oncePerRefill(l, interval)
-	}
-
-	r := newRebalancing(s, v, nil, interval)
-	r.decide(paces)
-	return r.changes
-}
-
-// rebalancing is one look at all policies.
 type rebalancing struct {
 	roll
 	state    State

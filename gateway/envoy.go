@@ -8,7 +8,6 @@ import (
 	"time"
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"google.golang.org/grpc"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
@@ -18,20 +17,6 @@ import (
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
-
-// RegisterEnvoy serves Envoy's rate limit service.
-//
-// Each descriptor is one check. Its attributes are the entries, domain, and descriptor:
-// the entry keys, separated by commas. Hits of 0 ask whether anything is left. An entry
-// named settle charges the hits in full, into debt if need be. The entries whose names
-// start with "weir." are described in docs/guides/envoy-and-istio.md.
-//
-// Unlike in the reference service, every matching policy applies, a limit inside the
-// request is not used, and a denied request costs nothing (but see DeniedHits). Returning its log
-// entries and concurrency slots needs a Limiter that also has the methods Refund and Release.
-func RegisterEnvoy(s grpc.ServiceRegistrar, l Limiter) {
-	s.RegisterService(envoyService(), &envoy{limiter: l})
-}
 
 type envoy struct {
 	limiter Limiter

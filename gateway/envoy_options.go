@@ -10,7 +10,6 @@ import (
 )
 
 // EnvoyOptions adapt the rate limit service to a gateway whose descriptors cannot be changed.
-// The zero value is what RegisterEnvoy uses.
 type EnvoyOptions struct {
 	// Entries renames descriptor entries before they are read, for example "path" to "weir.path".
 	Entries map[string]string
@@ -49,7 +48,16 @@ func (o EnvoyOptions) Validate() error {
 	return nil
 }
 
-// Register is RegisterEnvoy with options. It fails if Validate does.
+// Register serves Envoy's rate limit service. It fails if Validate does.
+//
+// Each descriptor is one check. Its attributes are the entries, domain, and descriptor:
+// the entry keys, separated by commas. Hits of 0 ask whether anything is left. An entry
+// named settle charges the hits in full, into debt if need be. The entries whose names
+// start with "weir." are described in docs/guides/envoy-and-istio.md.
+//
+// Unlike in the reference service, every matching policy applies, a limit inside the
+// request is not used, and a denied request costs nothing (but see DeniedHits). Returning its log
+// entries and concurrency slots needs a Limiter that also has the methods Refund and Release.
 func (o EnvoyOptions) Register(s grpc.ServiceRegistrar, l Limiter) error {
 	if err := o.Validate(); err != nil {
 		return err

@@ -39,7 +39,7 @@ func envoy(t *testing.T, document string) rlsv3.RateLimitServiceClient {
 func serveEnvoy(t *testing.T, node gateway.Limiter) *grpc.ClientConn {
 	t.Helper()
 	s := grpc.NewServer()
-	gateway.RegisterEnvoy(s, node)
+	require.NoError(t, gateway.EnvoyOptions{}.Register(s, node))
 	l := httptest.NewUnstartedServer(nil).Listener
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
@@ -279,7 +279,7 @@ func (p *inProcess) call(ctx context.Context, wire []byte) (request proto.Messag
 func envoyInProcess(tb testing.TB) (service *inProcess, sample []byte) {
 	tb.Helper()
 	service = &inProcess{}
-	gateway.RegisterEnvoy(service, limiter(tb, `policies: [{ id: api, key: [api_key], capacity: 1000000000, refillPerSecond: 1000, onStoreFailure: local }]`))
+	require.NoError(tb, gateway.EnvoyOptions{}.Register(service, limiter(tb, `policies: [{ id: api, key: [api_key], capacity: 1000000000, refillPerSecond: 1000, onStoreFailure: local }]`)))
 	sample, err := proto.Marshal(&rlsv3.RateLimitRequest{Domain: "web", Descriptors: []*commonv3.RateLimitDescriptor{entries("api_key", "käy")}})
 	require.NoError(tb, err)
 	return service, sample

@@ -11,7 +11,7 @@ func Import(data []byte) ([]quota.Policy, []string, error) {
 }
 
 // ImportFiles converts configurations of envoyproxy/ratelimit, plain or in ConfigMaps, to policies
-// for RegisterEnvoy. It also returns notes on what behaves differently. Fixed windows become
+// for EnvoyOptions.Register. It also returns notes on what behaves differently. Fixed windows become
 // token buckets with the same numbers, which refill steadily instead of all at once.
 // The command weir policy import-envoy instead makes quotas of windows of a day or longer.
 func ImportFiles(files []quota.File) ([]quota.Policy, []string, error) {

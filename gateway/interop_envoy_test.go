@@ -41,7 +41,7 @@ func startEnvoy(t *testing.T, config, limiter string, app *echoApp) proxy {
 
 func envoyProtocol(l gateway.Limiter) http.Handler {
 	server := grpc.NewServer()
-	gateway.RegisterEnvoy(server, l)
+	require.NoError(tb, gateway.EnvoyOptions{}.Register(server, l))
 	healthv1.RegisterHealthServer(server, health.NewServer())
 	return server
 }

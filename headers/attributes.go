@@ -51,12 +51,6 @@ func (r Request) Attributes() (map[string]string, error) {
 	return attributes, err
 }
 
-// Attributes is Request.Attributes without a KeyHeader and without the error.
-func Attributes(method, uri string, h http.Header, client string, known map[string]string) map[string]string {
-	attributes, _ := Request{Method: method, URI: uri, Header: h, Client: client, Known: known}.Attributes()
-	return attributes
-}
-
 // keys returns everything that the application might read as the request's key.
 func (r Request) keys() []string {
 	var keys []string

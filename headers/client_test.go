@@ -86,7 +86,7 @@ func FuzzClient(f *testing.F) {
 // Another spelling is the same route, and the same key.
 func TestSpellings(t *testing.T) {
 	of := func(uri, auth string) map[string]string {
-		return headers.Attributes("POST", uri, http.Header{"Authorization": {auth}}, "198.51.100.7", nil)
+		return attributesOf("POST", uri, http.Header{"Authorization": {auth}}, "198.51.100.7")
 	}
 	want := of("/auth/login", "Bearer k")
 	for _, uri := range []string{"/auth/login#x", "/auth/login#", "/auth//login", "/auth/login/", "/auth/login?x#y", "/auth/%6cogin"} {
@@ -134,10 +134,10 @@ func FuzzRoute(f *testing.F) {
 	require.NoError(f, err)
 	index := quota.NewIndex(quota.Set{Policies: policies}, nil)
 	f.Fuzz(func(t *testing.T, id string) {
-		assert.True(t, utf8.ValidString(headers.Attributes(id, id, nil, "", nil)["route"]))
+		assert.True(t, utf8.ValidString(attributesOf(id, id, nil, "")["route"]))
 		for _, origin := range []string{"", "https://example.com"} {
 			uri := origin + "/users/x" + url.PathEscape(strings.ReplaceAll(id, "/", "")) + "/posts?" + id
-			assert.Len(t, index.Resolve(headers.Attributes("GET", uri, nil, "", nil)), 1)
+			assert.Len(t, index.Resolve(attributesOf("GET", uri, nil, "")), 1)
 		}
 	})
 }

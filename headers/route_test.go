@@ -30,7 +30,7 @@ policies:
 	index := quota.NewIndex(quota.Set{Policies: policies}, nil)
 	return func(uri string) string {
 		var ids []string
-		for _, l := range index.Resolve(headers.Attributes(http.MethodGet, uri, nil, "", nil)) {
+		for _, l := range index.Resolve(attributesOf(http.MethodGet, uri, nil, "")) {
 			ids = append(ids, l.Policy.ID)
 		}
 		return strings.Join(ids, " ")
@@ -64,4 +64,9 @@ func TestAHandlerOfServeMuxIsCounted(t *testing.T) {
 			assert.Contains(t, matches(uri), "posts", uri)
 		}
 	})
+}
+
+func attributesOf(method, uri string, h http.Header, client string) map[string]string {
+	attributes, _ := headers.Request{Method: method, URI: uri, Header: h, Client: client}.Attributes()
+	return attributes
 }

@@ -6,31 +6,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/bill"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
 // Bills returns the book that applies the billing rules to this ledger. It is for Weir's own use.
 func (l *Ledger) Bills() *bill.Book { return l.bills }
-
-// Include calls that of Bills, which knows the amounts in force. It is for Weir's own use.
-func (l *Ledger) Include(ctx context.Context, c bill.Correction, _ func([]Entry) ([]quota.Amount, error), changed func(before, after Entry)) error {
-	entry := func(r *bill.Row) Entry {
-		return Entry{Account: r.Account, Record: r.Record, Unit: r.Unit, Planned: r.Planned, Inclusion: r.Inclusion}
-	}
-	_, err := l.bills.Include(ctx, c, func(before *bill.Verdict, after *bill.Row) { changed(entry(before.Row), entry(after)) })
-	return err
-}
-
-// ReviewUndone calls Undone of Bills. It is for Weir's own use.
-func (l *Ledger) ReviewUndone(ctx context.Context, policies []quota.Policy, meters []string, at time.Time) (warnings []string, err error) {
-	return l.bills.Undone(ctx, policies, meters, at)
-}
-
-// SetEarlierUsage calls SetEarlier of Bills. It is for Weir's own use.
-func (l *Ledger) SetEarlierUsage(ctx context.Context, r *report.EarlierUsage) (report.Entered, error) {
-	return l.bills.SetEarlier(ctx, r)
-}
 
 // Row returns a copy of what decides the entry's bill. It is for Weir's own use.
 func (e Entry) Row() *bill.Row {

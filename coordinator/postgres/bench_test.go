@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -11,48 +12,62 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/coordinator/postgres"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/memory"
+	"github.com/weirhq/weir/quota"
 )
+
+// timedStore notes the longest time for which a look has held the lock.
+type timedStore struct {
+	coordinator.Store
+	longest time.Duration
+}
+
+func (s *timedStore) Update(ctx context.Context, decide func(coordinator.State) (coordinator.Changes, error)) error {
+	return s.Store.Update(ctx, func(state coordinator.State) (coordinator.Changes, error) {
+		defer func() { s.longest = max(s.longest, time.Since(state.Now)) }()
+		return decide(state)
+	})
+}
 
 // BenchmarkRebalance times one look at 150 nodes that have demand for every policy.
 // As in production, a tenth of them have reported since the last look.
 func BenchmarkRebalance(b *testing.B) {
 	for _, policies := range []int{1000, 5000} {
 		b.Run(strconv.Itoa(policies), func(b *testing.B) {
-			s := postgres.New(open(b))
 			demand := map[string]float64{}
-			limits := map[string]coordinator.Limit{}
+			var change policystore.Change
 			for i := range policies {
 				id := fmt.Sprintf("policy-%05d", i)
 				demand[id] = rand.Float64()
-				limits[id] = coordinator.Limit{Refill: 1}
+				numbers := quota.Numbers{Capacity: new(int64(1)), RefillPerSecond: 1}
+				change.Policies = append(change.Policies, quota.Policy{ID: id, Key: []string{"k"}, Numbers: numbers, OnStoreFailure: quota.Local})
 			}
+			store := policystore.New(memory.New())
+			_, err := store.Apply(b.Context(), change)
+			require.NoError(b, err)
 
-			view := coordinator.View{Lately: map[string]bool{}}
+			var living []coordinator.Node
 			for i := range 150 {
-				view.Living = append(view.Living, coordinator.Node{Region: strconv.Itoa(i % 3), Name: strconv.Itoa(i)})
+				living = append(living, coordinator.Node{Region: strconv.Itoa(i % 3), Name: strconv.Itoa(i)})
 			}
+			s := &timedStore{Store: postgres.New(open(b))}
+			c := coordinator.New(s, store, func() []coordinator.Node { return living }, time.Hour)
 			report := func(nodes []coordinator.Node) {
 				for _, n := range nodes {
 					require.NoError(b, s.Report(b.Context(), n, demand))
 				}
 			}
-			look := func() (locked time.Duration) {
-				require.NoError(b, s.Update(b.Context(), func(state coordinator.State) (coordinator.Changes, error) {
-					defer func() { locked = time.Since(state.Now) }()
-					return coordinator.Rebalance(state, limits, view, time.Hour), nil
-				}))
-				return locked
-			}
 
-			report(view.Living)
-			longest := look()
+			report(living)
+			require.NoError(b, c.Rebalance(b.Context()))
 			for b.Loop() {
 				b.StopTimer()
-				report(view.Living[:15])
+				report(living[:15])
 				b.StartTimer()
-				longest = max(longest, look())
+				require.NoError(b, c.Rebalance(b.Context()))
 			}
-			b.ReportMetric(float64(longest.Milliseconds()), "max-ms-locked")
+			b.ReportMetric(float64(s.longest.Milliseconds()), "max-ms-locked")
 		})
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
-	"github.com/weirhq/weir/usage"
 )
 
 const day = 24 * time.Hour
@@ -138,7 +137,8 @@ func TestABadCorrectionNamesItsField(t *testing.T) {
 		"no such row":        {Meter: "calls", Customer: []string{"nobody"}, Keep: true},
 	} {
 		t.Run(want, func(t *testing.T) {
-			require.ErrorContains(t, c.Ledger.Include(t.Context(), r, nil, func(_, _ usage.Entry) {}), want)
+			_, err := c.Ledger.Bills().Include(t.Context(), r, func(*bill.Verdict, *bill.Row) {})
+			require.ErrorContains(t, err, want)
 		})
 	}
 }

@@ -27,7 +27,7 @@ func (u Usage) SetEarlierUsage(ctx context.Context, r *weirv1.SetEarlierUsageReq
 	if err != nil {
 		return nil, err
 	}
-	entered, err := u.Ledger.SetEarlierUsage(ctx, &report.EarlierUsage{
+	entered, err := u.Ledger.Bills().SetEarlier(ctx, &report.EarlierUsage{
 		Meter: r.GetMeter(), Attributes: attributes, Used: r.GetUsed(), AsOf: r.GetAsOf().AsTime(),
 		DryRun: r.GetDryRun(), Author: auth.Author(ctx), Message: r.GetMessage(),
 	})
