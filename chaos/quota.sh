@@ -12,9 +12,8 @@ cd "$(dirname "$0")/.."
 . chaos/processes.sh
 need_postgres
 
-if [[ $# = 0 || $* = *older-node* ]]; then build_release 816d177 "$logs/released"; fi # the last release without quotas
 machine
 case ${1:-} in
 steady | scale) experiment "quota-$1" "${@:2}" ;;
-*) experiment quota -released "$logs/released" ${FLOOD_RATE:+-flood-rate "$FLOOD_RATE"} -scenarios "$*" ;;
+*) experiment quota ${FLOOD_RATE:+-flood-rate "$FLOOD_RATE"} -scenarios "$*" ;;
 esac

@@ -1,6 +1,4 @@
-//go:build compat
-
-package compat
+package middleware_test
 
 import (
 	"bytes"
@@ -48,8 +46,8 @@ type accessLog struct {
 	user string
 }
 
-func TestGoServicesOfEarlierReleases(t *testing.T) {
-	t.Run("0.7.0 asserts the writer of outer middleware", func(t *testing.T) {
+func TestAHandlerKeepsTheWriterOfItsServer(t *testing.T) {
+	t.Run("it asserts the writer of outer middleware", func(t *testing.T) {
 		limited := middleware.New(middleware.Config{Node: &slotNode{}}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			if entry, ok := w.(*accessLog); ok {
 				entry.user = "anna"
@@ -63,7 +61,7 @@ func TestGoServicesOfEarlierReleases(t *testing.T) {
 		}))
 	})
 
-	t.Run("0.8.0 holds no slot after its response", func(t *testing.T) {
+	t.Run("it holds no slot after its response", func(t *testing.T) {
 		node := &slotNode{}
 		serveOneRequest(t, middleware.New(middleware.Config{Node: node}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "2")
@@ -72,14 +70,14 @@ func TestGoServicesOfEarlierReleases(t *testing.T) {
 		})))
 	})
 
-	t.Run("0.8.0 serves downloads in turn with one slot behind outer middleware", func(t *testing.T) {
+	t.Run("it serves downloads in turn with one slot behind outer middleware", func(t *testing.T) {
 		policies, err := quota.Parse([]byte(`policies: [{ id: slot, algorithm: concurrency, limit: 1, onStoreFailure: local }]`))
 		require.NoError(t, err)
 
 		simtime.Test(t, func(t *testing.T) {
 			node := embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
 			limited := middleware.New(middleware.Config{Node: node}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				assert.IsType(t, &accessLog{}, w, "as in 0.9.0")
+				assert.IsType(t, &accessLog{}, w)
 				http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(make([]byte, 1<<16)))
 				time.Sleep(time.Millisecond) // the caller has the file, and asks for the next
 			}))
@@ -93,7 +91,7 @@ func TestGoServicesOfEarlierReleases(t *testing.T) {
 		})
 	})
 
-	t.Run("0.8.0 closes the connection through MaxBytesReader", func(t *testing.T) {
+	t.Run("it closes the connection through MaxBytesReader", func(t *testing.T) {
 		simtime.Test(t, func(t *testing.T) {
 			limited := middleware.New(middleware.Config{Node: &slotNode{}}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if _, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 3)); err != nil {

@@ -31,16 +31,51 @@ binaries() {
 			-args -current "$PWD/bin/test/weir" -released "$tmp/weir" -version "$version" -source "$source"
 }
 
-protos() { buf breaking proto --against "$source/proto" --config '{"version": "v1", "breaking": {"use": ["FILE"]}}'; }
+# breaking RULES IGNORED runs buf on all files but those of a JSON list.
+breaking() { buf breaking proto --against "$source/proto" --config "{\"version\": \"v1\", \"breaking\": {\"use\": [\"$1\"], \"ignore\": $2}}"; }
 
+# Programs use the names in the public messages. Between Weir's own processes, only the bytes must agree.
+protos() { breaking FILE '["weir/v1/node.proto", "weir/internal"]' && breaking WIRE '[]'; }
+
+# linked lists the Go files that the release's README and guides link, by their paths in its source.
+linked() {
+	(cd "$source" && grep -ohE '\]\([^):]+\.go\)' README.md docs/guides/*.md | sed -E 's#^\]\((\.\./)*(.*)\)$#\2#' | sort -u)
+}
+
+# shown lists what the release's user docs and their Go files name as PACKAGE.Name. A caller of lua.New needs lua.Options.
+shown() {
+	(cd "$source" && linked | xargs grep -ohE '\b[a-z]+\.[A-Z]\w*' README.md docs/*.md docs/guides/*.md clients/*/README.md)
+	echo lua.Options
+}
+
+# go_api guards all of middleware and embedded, whose source the guides link as their reference, and what is shown of other packages.
 go_api() {
 	local changes
 	apidiff -m -w "$tmp/current.api" "$module" || return
 	(cd "$source" && apidiff -m -w "$tmp/release.api" "$module") || return
-	# apidiff exits with 0 whatever it finds.
+	# apidiff exits with 0 whatever it finds. Its lines look like "- ./quota.(*Policy).Name: removed".
 	changes=$(apidiff -m -incompatible "$tmp/release.api" "$tmp/current.api" 2> >(grep -v '^Ignoring internal package' >&2) |
 		sed -E -f scripts/moved.sed) || return
+	changes=$(grep -E "^- (\./|package $module/)(middleware|embedded)\b|^- \./($(shown | sort -u | sed 's/\./\\.(\\(\\*)?/' | paste -sd '|'))\b" <<<"$changes")
 	[ -z "$changes" ] || { echo "$changes" && false; }
+}
+
+# go_examples runs the release's linked example tests, and builds its linked programs, on the working tree.
+go_examples() {
+	local file folder copy=bin/_released packages=() status=0
+	rm -rf $copy
+	for file in $(linked | grep -E '^examples/|/example_test\.go$'); do
+		folder=$(dirname "$file")
+		packages+=("./$copy/$folder")
+		mkdir -p "$copy/$folder"
+		case $file in
+		examples/*) find "$source/$folder" -maxdepth 1 -type f ! -name '*_test.go' -exec cp {} "$copy/$folder" \; ;;
+		*) cp "$source/$file" "$copy/$folder" ;;
+		esac
+	done
+	[ ${#packages[@]} -gt 0 ] && go test -vet=off "${packages[@]}" || status=1
+	rm -rf $copy
+	return $status
 }
 
 clients() { scripts/clients.sh compat "$source"; }
@@ -63,6 +98,7 @@ check_sources() {
 
 	check protos
 	check go_api
+	check go_examples
 	check clients
 	return $status
 }

@@ -20,7 +20,6 @@ type cluster struct {
 
 // options are the flags that scenarios read.
 type options struct {
-	released  string
 	floodRate int
 }
 

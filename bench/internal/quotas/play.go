@@ -28,7 +28,6 @@ func Scenarios(t *lab.Trial, f *lab.Flags) {
 	var o options
 	weir := f.Weir()
 	names := f.Strings("scenarios", "scenarios to play instead of all")
-	f.StringVar(&o.released, "released", "", "binary of the release without quotas")
 	f.IntVar(&o.floodRate, "flood-rate", 3000, "checks a second in the scenario flood")
 	f.Parse()
 	var known []string

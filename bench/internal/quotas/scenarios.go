@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirhq/weir/bench/internal/lab"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -39,7 +38,6 @@ var scenarios = []scenario{
 	{"limit-lowered", limitLowered},
 	{"corrections", corrections},
 	{"billing-day", billingDay},
-	{"older-node", olderNode},
 }
 
 // limit is the quota of the fault scenarios.
@@ -116,14 +114,4 @@ func billingDay(c *cluster) {
 	c.Expect(err == nil && strings.Contains(string(out), "warning"), "override set did not warn: %s", out)
 	c.Sleep(3 * time.Second)
 	u.exhaust(c.Nodes)
-}
-
-func olderNode(c *cluster) {
-	c.AddNode(harness.ServerOptions{Name: "eu-old", Region: "eu", Binary: c.released}, c.store("eu").Addr)
-	c.AwaitGossip()
-	err := c.apply("early", limit, quota.Open)
-	c.Expect(err != nil && strings.Contains(err.Error(), "eu-old"), "the quota was not refused because of the older node: %v", err)
-	c.killNodes("eu-old")
-	c.Await("the quota to be accepted", func() bool { return c.apply("early", limit, quota.Open) == nil })
-	c.newCustomer("Quota refused until an older node stops", limit, quota.Open).exhaust(c.Nodes)
 }

@@ -18,9 +18,12 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
+// withdrawn are the lines that this release removes on purpose. The changelog has the step for each.
+var withdrawn = []string{"flag weir override set --node <string>"}
+
 func TestCommandsFlagsRoutesAndMetricsRemain(t *testing.T) {
 	t.Parallel()
-	has := surface(t, current)
+	has := slices.Concat(surface(t, current), withdrawn)
 
 	lost := slices.DeleteFunc(surface(t, released), func(line string) bool { return slices.Contains(has, line) })
 	assert.Empty(t, lost, "Release %s has these lines. Restore what they name.", version)
@@ -71,7 +74,7 @@ func commands(t *testing.T, binary string) (lines []string) {
 	return lines
 }
 
-// procedures lists all RPC paths. buf has checked that they include the released ones.
+// procedures lists all RPC paths. buf has checked that they include the released ones that programs call.
 func procedures() []string {
 	paths := []string{"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"}
 	protoregistry.GlobalFiles.RangeFilesByPackage("weir.v1", func(file protoreflect.FileDescriptor) bool {

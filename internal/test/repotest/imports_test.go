@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const module = "github.com/weirhq/weir/"
@@ -34,7 +36,7 @@ var layers = [][]string{
 	{"internal/redisclient"},
 	{"splitter", "lua", "headers", "internal/node"},
 	{"regional/internal/allowance", "regional/internal/busy"},
-	{"regional/internal/adapt", "regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
+	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
 	{"regional/internal/fallback", "regional/internal/line", "regional/internal/stores"},
 	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional/internal/adjust"},
@@ -149,3 +151,11 @@ func place(pkg string) (layer int, folder string) {
 }
 
 func within(pkg, folder string) bool { return pkg == folder || strings.HasPrefix(pkg, folder+"/") }
+
+// goList returns the lines that go list prints.
+func goList(t *testing.T, args ...string) []string {
+	t.Helper()
+	out, err := harness.Output(exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...))
+	require.NoError(t, err)
+	return strings.Split(out, "\n")
+}
