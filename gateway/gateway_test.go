@@ -21,6 +21,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -99,7 +100,7 @@ func TestForwardAuth(t *testing.T) {
 	w = ask(path+"&legacy=true", proxy, "X-Api-Key", "k4")
 	assert.Equal(t, []string{"20", "1", "3"}, []string{w.Header().Get("RateLimit-Limit"), w.Header().Get("RateLimit-Remaining"), w.Header().Get("RateLimit-Reset")})
 
-	h = gateway.ForwardAuth(rpc.Limiter{Limiter: regional.New(regional.Config{})}, headers.Private) // has no policies yet
+	h = gateway.ForwardAuth(rpc.Limiter{Limiter: regional.New(regional.Config{Store: regional.NewMemory(), Peers: peer.Alone("a", "n")})}, headers.Private) // has no policies yet
 	assert.Equal(t, 503, ask(path, proxy).Code)
 	assert.Equal(t, 200, ask(address, proxy).Code)
 

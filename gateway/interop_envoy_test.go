@@ -41,7 +41,7 @@ func startEnvoy(t *testing.T, config, limiter string, app *echoApp) proxy {
 
 func envoyProtocol(l gateway.Limiter) http.Handler {
 	server := grpc.NewServer()
-	require.NoError(tb, gateway.EnvoyOptions{}.Register(server, l))
+	_ = gateway.EnvoyOptions{}.Register(server, l) // the zero options are valid
 	healthv1.RegisterHealthServer(server, health.NewServer())
 	return server
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/regional"
@@ -33,7 +34,7 @@ func TestInteropTraefik(t *testing.T) {
 	})
 	t.Run("no trace is passed unasked", s.keepsTheTraceFromWeir)
 	t.Run("Weir is down", func(t *testing.T) {
-		withoutPolicies := regional.New(regional.Config{Store: regional.NewMemory()})
+		withoutPolicies := regional.New(regional.Config{Store: regional.NewMemory(), Peers: peer.Alone("a", "n")})
 		defer withoutPolicies.Close()
 		s.answer(gateway.PrivateForwardAuth(rpc.Limiter{Limiter: withoutPolicies}))
 		assert.Equal(t, 200, s.post(t, "/").status, "a node that cannot decide fails open")

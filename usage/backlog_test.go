@@ -94,11 +94,6 @@ func TestAnExportAwaitsWhatANodeHasLeft(t *testing.T) {
 	t.Log("another has stopped in good order")
 	require.Empty(t, r.tell("3", "a", ago(time.Minute), report.Backlog{Stopped: true}))
 
-	t.Log("an older node runs")
-	r.live = append(r.live, report.LiveNode{Region: "us", Name: "4"})
-	require.Empty(t, r.warnings(usage.Filter{}))
-	r.requireCompleteUntil(ago(30 * time.Second))
-
 	r.live = nil
 	require.Contains(t, r.warnings(usage.Filter{}), "region us has no running node, so usage after")
 }

@@ -8,8 +8,11 @@ import (
 	"github.com/weirhq/weir/policystore"
 )
 
-// auditLog has a lock of its own, which is held while a change takes the backend's.
+// auditLog has locks of its own, so that a change can take the backend's, and read the log.
 type auditLog struct {
+	// changing admits one change at a time.
+	changing sync.Mutex
+
 	mu      sync.Mutex
 	entries []policystore.AuditEntry
 	ids     map[string]bool
@@ -17,12 +20,15 @@ type auditLog struct {
 
 // Audited runs a change and appends its entries.
 func (b *Backend) Audited(_ context.Context, change func(policystore.Backend) ([]policystore.AuditEntry, error)) error {
-	b.audit.mu.Lock()
-	defer b.audit.mu.Unlock()
+	b.audit.changing.Lock()
+	defer b.audit.changing.Unlock()
 	entries, err := change(b)
 	if err != nil {
 		return err
 	}
+
+	b.audit.mu.Lock()
+	defer b.audit.mu.Unlock()
 	for _, e := range entries {
 		if !b.audit.ids[e.ID] {
 			b.audit.ids[e.ID] = true

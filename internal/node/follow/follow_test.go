@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -27,7 +28,7 @@ func startFrom(t *testing.T, file string) *Follower {
 	view := regional.NewView([]regional.Member{{Name: "n", Region: "a"}})
 	f := New(Config{
 		Snapshot: file, Tokens: &auth.TokenCache{}, View: func() *regional.View { return view },
-		Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Customers: &lookup.Table{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
+		Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Peers: peer.Alone("a", "n"), Customers: &lookup.Table{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
 	})
 	t.Cleanup(f.Limiter.Close)
 	before := ReadSnapshot(file)
