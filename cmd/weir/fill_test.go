@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
 	services "github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/names"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -69,6 +70,7 @@ func TestFillWaitsForTheNodes(t *testing.T) {
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(node))
 	mux.Handle(weirv1connect.NewLimiterServiceHandler(node, serve.Options()))
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(service, serve.Options()))
+	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: stores.Names}, serve.Options()))
 
 	_, messages := typed(t, strings.Fields("override set rate acme -n limit=90/s --fill --server "+server.URL))
 	assert.Regexp(t, `^2> warning: node broken did not confirm the override.*\n$`, messages)

@@ -69,7 +69,7 @@ type instantTop struct {
 }
 
 func (instantTop) Top(_ context.Context, r *weirv1.TopRequest) (*weirv1.TopResponse, error) {
-	return &weirv1.TopResponse{Requests: []*weirv1.HotKey{{Key: "seconds", Count: int64(r.GetSeconds())}}}, nil
+	return &weirv1.TopResponse{Subjects: []*weirv1.HotSubject{{Subject: []string{"seconds"}, Checks: int64(r.GetSeconds())}}}, nil
 }
 
 func TestTopCountsForTheNearestTimeThatItCan(t *testing.T) {
@@ -79,7 +79,7 @@ func TestTopCountsForTheNearestTimeThatItCan(t *testing.T) {
 	for asked, counted := range map[string]string{"60": "10", "0": "1"} {
 		var out, warnings strings.Builder
 		require.Zero(t, newCLI(nil, &out, &warnings).run(t.Context(), []string{"top", "--seconds", asked, "--server", node.URL}), warnings.String())
-		assert.Regexp(t, `\n`+counted+` +seconds\n`, out.String())
+		assert.Regexp(t, `\nseconds +`+counted+` `, out.String())
 		assert.Contains(t, warnings.String(), "counting for "+counted+" s instead of "+asked)
 	}
 }

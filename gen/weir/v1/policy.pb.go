@@ -1530,7 +1530,7 @@ type PolicyStatus struct {
 	// Target is the shares that the demand calls for, by region.
 	Target map[string]float64 `protobuf:"bytes,5,rep,name=target,proto3" json:"target,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// Wait reason says why the shares do not move towards the target: little-traffic, region-missing,
-	// policy-file, not-heard, old-process or refill. It is empty while they move, and at the target.
+	// policy-file, not-heard or refill. It is empty while they move, and at the target.
 	WaitReason string `protobuf:"bytes,6,opt,name=wait_reason,json=waitReason,proto3" json:"wait_reason,omitempty"`
 	// Wait message explains the reason, and names the nodes or regions.
 	WaitMessage   string `protobuf:"bytes,7,opt,name=wait_message,json=waitMessage,proto3" json:"wait_message,omitempty"`

@@ -31,7 +31,7 @@ func (f *Follower) KeepFailingBack(ctx context.Context, others ...*failover.List
 }
 
 // canFollow reads the first message of a stream, because a coordinator stays ready without its database.
-// It rejects one that is too old to send whole customers, or whose database is behind the node.
+// It rejects one that would send abridged customers, or whose database is behind the node.
 func (f *Follower) canFollow(ctx context.Context, url string) bool {
 	ctx, cancel := context.WithTimeout(ctx, failover.Timeout)
 	defer cancel()
