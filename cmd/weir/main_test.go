@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	services "github.com/weirhq/weir/internal/rpc/control"
@@ -118,7 +119,7 @@ func startServer(t *testing.T) string {
 	guard := auth.Guard{Tokens: store, Bootstrap: store, AnonymousBootstrap: true}
 	mux := http.NewServeMux()
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(services.Policies{Editor: stores.Policies}, serve.Options()))
-	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: stores.Names}, serve.Options()))
+	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: &naming.Resolver{Policies: store.Newest}}, serve.Options()))
 	mux.Handle(weirv1connect.NewTokenServiceHandler(services.Tokens{Store: store}, serve.Options()))
 	mux.Handle(weirv1connect.NewStatusServiceHandler(services.Coordinator{Topology: stores.Topology}, serve.Options()))
 	check, handler := weirv1connect.NewLimiterServiceHandler(rpc.Limiter{Limiter: limiter}, serve.Options())

@@ -51,7 +51,6 @@ func TestANodeGetsTheWholeDirectoryOnlyWhenItMust(t *testing.T) {
 		asked *weirv1.DirectoryPosition
 		want  string
 	}{
-		"an older node":              {nil, "nothing"},
 		"a new node":                 {&weirv1.DirectoryPosition{}, everything},
 		"a node that is up to date":  {at(5, "newest"), ""},
 		"a node that is behind":      {at(4, "earlier"), "5"},

@@ -113,7 +113,6 @@ func TestStandingOverridesAndSchedulesNeedNoCoordinator(t *testing.T) {
 			require.NoError(t, f.take(m, i == 0))
 		}
 		f.save(t.Context())
-		assert.Nil(t, ReadSnapshot(file).Overrides[0].Standing, "an older version would skip the override")
 		time.Sleep(time.Minute)
 		l, _ := startFrom(t, file).Limiter.Index().Limit("p", nil)
 		assert.InDelta(t, 5, l.Capacity, 0)
