@@ -13,7 +13,7 @@ func (s Set) WithKeying(state keying.State) Set {
 	s.Policies = slices.Clone(s.Policies)
 	for i := range s.Policies {
 		p := &s.Policies[i]
-		p.Former = keying.Former{}
+		*p = p.AsWritten()
 
 		switch kept := state.Meters[p.MeterName()]; {
 		case state.Waiting() && p.dependsOnRelease():
@@ -22,7 +22,17 @@ func (s Set) WithKeying(state keying.State) Set {
 			p.Former = keying.Former{Rules: kept, Until: state.Since}
 		}
 	}
+
+	markHeadMeters(s.Policies)
 	return s
+}
+
+// AsWritten returns the policy without what WithKeying has set. It is for Weir's own use.
+func (p *Policy) AsWritten() Policy {
+	written := *p
+	written.Former = keying.Former{}
+	written.meterNamesHead = false
+	return written
 }
 
 // KeyingFrom returns the state in which the set's quotas keep their keys in the periods that start before a time.
@@ -51,7 +61,7 @@ func (p *Policy) formerRules() (rules keying.Rules) {
 			rules |= rule
 		}
 	}
-	byRoute := slices.Contains(p.Key, routeAttribute)
+	byRoute := p.keyHasRoute()
 	byAddress := slices.Contains(p.Key, ipAttribute)
 
 	add(byRoute && !p.IgnoreRouteCase && !p.ExactRouteCase, keying.RouteAsSent)

@@ -41,6 +41,7 @@ type Index struct {
 // It leaves out those that this version cannot apply; Skipped lists them.
 func NewIndex(set Set, overrides []Override) *Index {
 	set.Policies = slices.SortedFunc(slices.Values(set.Policies), byID)
+	markHeadMeters(set.Policies)
 	x := &Index{set: set, overrides: map[string]*indexedOverride{}, respelled: map[string][]string{}, schedules: map[scheduleID]*indexedSchedule{}}
 	var usable []int
 	for i := range set.Policies {

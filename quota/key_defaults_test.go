@@ -201,3 +201,20 @@ func TestASealedKeyNamesTheSameLimitWithoutItsSecret(t *testing.T) {
 		})
 	}
 }
+
+func TestQuotasOnOneMeterCountARequestInOneRecord(t *testing.T) {
+	const quotas = `
+- { id: all, meter: m, key: [route, ip], algorithm: quota, limit: 90/month, onStoreFailure: open }
+- { id: feed, meter: m, key: [route, ip], algorithm: quota, limit: 9/month, onStoreFailure: open, `
+
+	x := quota.NewIndex(quota.Set{Policies: parse(t, quotas+"match: { route: [GET /feed, HEAD /feed] } }")}, nil)
+	limits := x.Resolve(map[string]string{"route": "HEAD /feed"})
+	require.Len(t, limits, 2)
+	assert.Equal(t, limits[0].Key, limits[1].Key)
+	assert.Equal(t, "ab", counts(x, "route", "GET /feed|HEAD /feed"))
+
+	for _, field := range []string{"ipv6Prefix: 64", "ignoreRouteCase: true", "ignoreRouteCase: false"} {
+		_, err := quota.Parse([]byte(quotas + field + " }"))
+		assert.ErrorContains(t, err, "on the same meter", field)
+	}
+}

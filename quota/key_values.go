@@ -50,7 +50,7 @@ func (p *Policy) countedRoute(value string, former keying.Rules) string {
 		value = NormalizeRoute(strings.ToLower(NormalizeRoute(value)))
 	}
 
-	if path, isHead := strings.CutPrefix(value, "HEAD /"); isHead && !former.Has(keying.HeadApart) && !p.namesHead() {
+	if path, isHead := strings.CutPrefix(value, "HEAD /"); isHead && !former.Has(keying.HeadApart) && !p.countsHeadApart() {
 		return "GET /" + path
 	}
 	return value

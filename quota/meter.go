@@ -78,7 +78,12 @@ func checkMeters(policies []Policy, report func(policy int, p Problem)) {
 // meterSettings returns the fields that decide which record a request is counted in, and how reports name it.
 func (p *Policy) meterSettings() []setting {
 	secret := slices.DeleteFunc(slices.Clone(p.Key), func(a string) bool { return !p.IsSecret(a) })
-	ignoresCase, headApart := p.routeCounting()
+	// An absent ipv6Prefix or ignoreRouteCase equals no written one, since it does not apply to former keys.
+	routeCase := "none"
+	if written := p.writtenRouteCase(); written != nil && p.keyHasRoute() {
+		routeCase = strconv.FormatBool(*written)
+	}
+
 	return []setting{
 		{"key", fmt.Sprintf("%q", p.Key)},
 		{"secret", fmt.Sprintf("%q", secret)},
@@ -88,8 +93,7 @@ func (p *Policy) meterSettings() []setting {
 		{"resetDay", strconv.Itoa(max(1, p.ResetDay))},
 		{"resetDate", anniversary.Short(cmp.Or(p.ResetDate, newYear))},
 		{"ipv4Prefix", strconv.Itoa(p.IPv4Prefix)},
-		{"ipv6Prefix", strconv.Itoa(p.ipv6Bits())},
-		{"ignoreRouteCase", strconv.FormatBool(ignoresCase)},
-		{"match", map[bool]string{true: "a route for HEAD", false: "no route for HEAD"}[headApart]},
+		{"ipv6Prefix", strconv.Itoa(p.IPv6Prefix)},
+		{"ignoreRouteCase", routeCase},
 	}
 }

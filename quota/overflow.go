@@ -74,9 +74,7 @@ func (c *checks) overflow(p, to, direct, feeder *Policy) {
 	}
 	want(to.Overflow == "", "which has an overflow itself", "remove one of the two")
 	want(!to.Shadow, "which is a shadow policy", "name a quota that is enforced")
-	ourCase, _ := p.routeCounting()
-	theirCase, _ := to.routeCounting()
-	want(slices.Equal(to.Key, p.Key) && ourCase == theirCase, fmt.Sprintf("which counts by %q", to.Key), "give both the same key and ignoreRouteCase")
+	want(slices.Equal(to.Key, p.Key) && to.countsExactRoutes() == p.countsExactRoutes(), fmt.Sprintf("which counts by %q", to.Key), "give both the same key and ignoreRouteCase")
 	want(to.IPv4Prefix == p.IPv4Prefix && to.ipv6Bits() == p.ipv6Bits(), "which counts by other networks", "give both the same ipv4Prefix and ipv6Prefix")
 	want(to.Unit == p.Unit, fmt.Sprintf("which counts the unit %q", to.Unit), "give both the same unit")
 	if direct != nil {

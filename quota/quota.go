@@ -114,6 +114,8 @@ type Policy struct {
 	Unreadable *Unreadable `yaml:"-" json:"-"`
 	// Former is set by Set.WithKeying. It is for Weir's own use.
 	Former keying.Former `yaml:"-" json:"-"`
+	// meterNamesHead is set by markHeadMeters.
+	meterNamesHead bool
 }
 
 // Shared says that the regions divide one limit. A policy that is not known yet is taken for one.

@@ -45,8 +45,26 @@ func cutMethod(pattern, method string) (rest string, found bool) {
 	return rest, found && strings.EqualFold(first, method)
 }
 
-// routeCounting describes how a policy with route in its key tells routes apart.
-func (p *Policy) routeCounting() (ignoresCase, headApart bool) {
-	byRoute := slices.Contains(p.Key, routeAttribute)
-	return byRoute && (p.IgnoreRouteCase || !p.ExactRouteCase), byRoute && p.namesHead()
+// countsHeadApart reports whether HEAD and GET have different keys.
+func (p *Policy) countsHeadApart() bool { return p.meterNamesHead || p.namesHead() }
+
+// markHeadMeters makes all quotas of a meter count HEAD apart if one does. A request would otherwise be billed in two records.
+func markHeadMeters(policies []Policy) {
+	meters := map[string]bool{}
+	for i := range policies {
+		if p := &policies[i]; p.Algorithm == Quota && p.keyHasRoute() && p.namesHead() {
+			meters[p.MeterName()] = true
+		}
+	}
+
+	for i := range policies {
+		if p := &policies[i]; p.Algorithm == Quota && meters[p.MeterName()] {
+			p.meterNamesHead = true
+		}
+	}
 }
+
+func (p *Policy) keyHasRoute() bool { return slices.Contains(p.Key, routeAttribute) }
+
+// countsExactRoutes reports whether routes that differ in letter case have different keys.
+func (p *Policy) countsExactRoutes() bool { return p.keyHasRoute() && p.ExactRouteCase }
