@@ -103,12 +103,23 @@ func (x *Index) changingLimit(p *Policy, attributes map[string]string, sealed bo
 	before, _ := x.limitUnder(p, attributes, p.Former.Rules, sealed)
 	after, _ := x.limitUnder(p, attributes, 0, sealed)
 
+	// A subject's billing day is scheduled under their key. Without it, their periods could overlap.
+	if before.Key != after.Key && x.hasSchedule(&before) && !x.hasSchedule(&after) {
+		after.timeline = before.timeline
+	}
+
 	l := after
 	if p.Former.In(before.PeriodAt(time.Now()).Start) != 0 {
 		l = before
 	}
 	l.change = &keyChange{before.Key, after.Key}
 	return l
+}
+
+func (x *Index) hasSchedule(l *Limit) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.schedules[scheduleID{l.Policy.MeterName(), l.Key}] != nil
 }
 
 // keyIn returns the key of a quota's record in a period, without the period's label, and the rules for its name.

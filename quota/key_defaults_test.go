@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/keying"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -129,6 +130,24 @@ func TestAQuotaKeepsItsKeysAndNamesUntilItsPeriodEnds(t *testing.T) {
 		next := upgrade.AddDate(0, 0, 5)
 		assert.Equal(t, account(set, next), account(upgraded, next))
 		assert.Equal(t, []string{"2001:db8::/64", "GET /report", digest}, account(upgraded, next).Customer)
+	})
+
+	t.Run("a new billing day that has yet to start", func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(upgrade))
+			set := quotaSet("period: month")
+			x := quota.NewIndex(set.WithKeying(set.KeyingFrom(upgrade)), []quota.Override{{Policy: "p", Key: former, Numbers: &quota.Numbers{ResetDay: 20}}})
+			x.Reschedule([]quota.Schedule{{
+				Meter: "p", Key: quota.NewIndex(set.WithKeying(keying.State{}), nil).Resolve(request)[0].Key,
+				Changes: []quota.CalendarChange{{At: upgrade.AddDate(0, 0, -1), To: quota.Calendar{ResetDay: 20}}},
+			}})
+			january := x.Resolve(request)[0].Account(request, time.Now())
+
+			time.Sleep(time.Until(january.End))
+			bridge := x.Resolve(request)[0].Account(request, time.Now())
+			assert.WithinDuration(t, january.End, bridge.Start, 0)
+			assert.NotEqual(t, january.Key, bridge.Key)
+		})
 	})
 
 	t.Run("a lifetime", func(t *testing.T) {
