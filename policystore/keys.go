@@ -75,7 +75,7 @@ func (s *Store) AdoptKeys(ctx context.Context) error {
 		return err
 	}
 	// Overrides come first, since a new revision makes nodes write their snapshots afresh.
-	err = s.sealOverrides(ctx, quota.Set{Revision: newest.Number, Policies: policies})
+	err = s.sealOverrides(ctx, newest.Number)
 	if err != nil || !slices.ContainsFunc(policies, waits) {
 		return err
 	}
@@ -96,12 +96,12 @@ func (s *Store) AdoptKeys(ctx context.Context) error {
 }
 
 // sealOverrides looks at the overrides that have changed since its last call, or at all of them under new policies.
-func (s *Store) sealOverrides(ctx context.Context, set quota.Set) error {
+func (s *Store) sealOverrides(ctx context.Context, revision int64) error {
 	continuous, err := s.Advance(ctx, &s.keys.history)
 	if err != nil {
 		return err
 	}
-	if !continuous || set.Revision != s.keys.revision {
+	if !continuous || revision != s.keys.revision {
 		s.keys.position = 0
 	}
 	overrides, position, err := s.ChangedOverrides(ctx, s.keys.position)
@@ -109,26 +109,71 @@ func (s *Store) sealOverrides(ctx context.Context, set quota.Set) error {
 		return err
 	}
 
-	overrides = slices.DeleteFunc(overrides, func(o quota.Override) bool {
-		p := set.Policy(o.Policy)
-		return p == nil || len(p.Key) != len(o.Key) || slices.Equal(p.SealedKey(o.Key), o.Key)
-	})
+	oldest := revision
+	if !continuous || s.keys.revision == 0 { // later overrides are sealed while their policy exists
+		oldest = 1
+	}
+	policies, err := s.policiesOf(ctx, overrides, oldest, revision)
+	if err != nil {
+		return err
+	}
+
+	overrides = slices.DeleteFunc(overrides, func(o quota.Override) bool { return slices.Equal(policies.sealedKey(&o), o.Key) })
 	for batch := range slices.Chunk(overrides, paging.Default) {
-		err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return nil, sealBatch(ctx, rows, set, batch) })
+		err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return nil, sealBatch(ctx, rows, policies, batch) })
 		if err != nil {
 			return err
 		}
 		s.Wake()
 	}
 
-	s.keys.revision = set.Revision
+	s.keys.revision = revision
 	s.keys.position = position
 	return nil
 }
 
+// keyShape is what an override says about the version of the policy that it was set for.
+type keyShape struct {
+	policy string
+	values int
+}
+
+type policiesByShape map[keyShape]*quota.Policy
+
+func (m policiesByShape) sealedKey(o *quota.Override) []string {
+	if p := m[keyShape{o.Policy, len(o.Key)}]; p != nil {
+		return p.SealedKey(o.Key)
+	}
+	return o.Key
+}
+
+// policiesOf returns the newest policy that fits each override, from a range of revisions. Overrides outlast the
+// deletion of their policy, and a change of its key.
+func (s *Store) policiesOf(ctx context.Context, overrides []quota.Override, oldest, newest int64) (policiesByShape, error) {
+	found := policiesByShape{}
+	missing := map[keyShape]bool{}
+	for _, o := range overrides {
+		missing[keyShape{o.Policy, len(o.Key)}] = true
+	}
+
+	for revision := newest; revision >= oldest && len(missing) > 0; revision-- {
+		_, policies, err := s.Get(ctx, revision)
+		if err != nil {
+			return nil, err
+		}
+		for i := range policies {
+			if shape := (keyShape{policies[i].ID, len(policies[i].Key)}); missing[shape] {
+				found[shape] = &policies[i]
+				delete(missing, shape)
+			}
+		}
+	}
+	return found, nil
+}
+
 // sealBatch moves overrides to their sealed keys. Readers index both forms alike, so they need not hear of the
 // removal, and its row, which holds the secret, is dropped at once.
-func sealBatch(ctx context.Context, rows Backend, set quota.Set, batch []quota.Override) error {
+func sealBatch(ctx context.Context, rows Backend, policies policiesByShape, batch []quota.Override) error {
 	forgotten := now().Add(-remember)
 	for _, o := range batch {
 		stored, err := readLayers(ctx, rows, o.Policy, o.Key)
@@ -140,7 +185,7 @@ func sealBatch(ctx context.Context, rows Backend, set quota.Set, batch []quota.O
 		}
 
 		sealed := *stored.row()
-		sealed.Key = set.Policy(o.Policy).SealedKey(o.Key)
+		sealed.Key = policies.sealedKey(&o)
 		if sealed.Standing != nil {
 			sealed.Standing = new(*sealed.Standing)
 			sealed.Standing.Key = sealed.Key
@@ -169,7 +214,8 @@ func (s *Store) StoredKey(ctx context.Context, p *quota.Policy, key []string) ([
 	}
 
 	// The policy may have had other secrets when the override was set.
-	return s.firstStored(ctx, p.ID, slices.Concat(storedForms(p.Key, key), storedForms(p.Key, counted)), wanted)
+	forms := slices.Concat(storedForms(p.Key, key), [][]string{p.SealedKey(key)}, storedForms(p.Key, counted))
+	return s.firstStored(ctx, p.ID, forms, wanted)
 }
 
 // changedKey is StoredKey for a change, which may remove an override from before its policy lost that key.

@@ -237,3 +237,32 @@ func TestQuotasOnOneMeterCountARequestInOneRecord(t *testing.T) {
 		assert.ErrorContains(t, err, "on the same meter", field)
 	}
 }
+
+func TestASealedKeyFollowsItsRouteAndAddressToTheirCountedSpelling(t *testing.T) {
+	const key = "key: [jwt, ip, cookie, route], "
+	request := map[string]string{"jwt": "s3cret.1", "ip": "2001:db8::1", "cookie": "s3cret.2", "route": "GET /Docs"}
+	monthly := setOf(t, key+"algorithm: quota, limit: 3/month")
+	lifetime := setOf(t, key+"algorithm: quota, limit: 3, period: lifetime")
+
+	sealed := monthly.Policies[0].SealedKey([]string{"s3cret.1", "2001:db8::1", "s3cret.2", "GET /Docs"})
+	assert.NotContains(t, strings.Join(sealed, " "), "s3cret")
+	override := quota.Override{Policy: "p", Key: sealed, Numbers: &quota.Numbers{Limit: new(int64(7))}}
+	stored := map[string]string{"jwt": sealed[0], "ip": sealed[1], "cookie": sealed[2], "route": sealed[3]}
+
+	for name, set := range map[string]quota.Set{
+		"beside 0.11.0":    monthly.WithKeying(keying.State{}),
+		"a running period": monthly.WithKeying(monthly.KeyingFrom(time.Now().AddDate(1, 0, 0))),
+		"a later period":   monthly.WithKeying(monthly.KeyingFrom(time.Now().AddDate(-1, 0, 0))),
+		"a lifetime":       lifetime.Standalone(),
+		"after opting out": setOf(t, key+"algorithm: quota, limit: 3/month, ipv6Prefix: 128, ignoreRouteCase: false"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := quota.NewIndex(set, []quota.Override{override})
+			checked := x.Resolve(request)[0]
+			assert.EqualValues(t, 7, checked.Capacity)
+
+			looked, _ := x.Limit("p", stored)
+			assert.Equal(t, checked.Key, looked.Key)
+		})
+	}
+}

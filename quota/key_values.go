@@ -20,16 +20,18 @@ const eachAddress = 128
 // ipv6Bits returns IPv6Prefix, or its default.
 func (p *Policy) ipv6Bits() int { return cmp.Or(p.IPv6Prefix, clientip.Bits) }
 
-// appendKeyValues appends what the policy counts a request by. sealed is as in Limit.
+// appendKeyValues appends what the policy counts a request by to an empty list. sealed is as in Limit.
 func (p *Policy) appendKeyValues(values []string, attributes map[string]string, former keying.Rules, sealed bool) []string {
 	for _, attribute := range p.Key {
-		value := p.keyValue(attribute, attributes[attribute], former)
+		value := attributes[attribute]
 		// A request's value must not pass for a sealed one, which would name another subject's limit.
 		if keyhash.IsSealed(value) && !sealed && attributes[keyhash.StoredAttribute] == "" {
 			value += "!"
 		}
 		values = append(values, value)
 	}
+
+	p.spell(values, former)
 	return values
 }
 
@@ -100,10 +102,27 @@ func (p *Policy) CountedKey(values []string) []string { return p.spelled(values,
 
 func (p *Policy) spelled(values []string, former keying.Rules) []string {
 	values = slices.Clone(values)
-	for i := range min(len(values), len(p.Key)) {
-		values[i] = p.keyValue(p.Key[i], values[i], former)
-	}
+	p.spell(values, former)
 	return values
+}
+
+// spell replaces the first values of a key, or all of them, with what the policy counts by.
+func (p *Policy) spell(values []string, former keying.Rules) {
+	respelled := false
+	for i := range min(len(values), len(p.Key)) {
+		if keyhash.IsSealed(values[i]) {
+			continue
+		}
+		counted := p.keyValue(p.Key[i], values[i], former)
+		respelled = respelled || (i > 0 && counted != values[i]) // the first value has a hash of its own
+		values[i] = counted
+	}
+
+	if respelled {
+		for i, value := range values {
+			values[i] = keyhash.Respelled(value)
+		}
+	}
 }
 
 // SealedKey returns the first values of an override's key, or all of them, in a form that holds no secret and names
@@ -115,28 +134,30 @@ func (p *Policy) SealedKey(values []string) []string {
 	}
 
 	// A store key has one hash of the first value, and one of all others.
-	p.seal(p.Key[:1], sealed[:1])
+	written := p.spelled(values, keying.All)
+	counted := p.spelled(values, 0)
+	p.seal(p.Key[:1], sealed[:1], written[:1], counted[:1])
 	if len(values) == len(p.Key) {
-		p.seal(p.Key[1:], sealed[1:])
+		p.seal(p.Key[1:], sealed[1:], written[1:], counted[1:])
 	}
 	return sealed
 }
 
-// seal replaces the secrets among values that are hashed together.
-func (p *Policy) seal(attributes, values []string) {
-	for i, value := range values {
-		// A hash cannot follow a route or an address to the spelling in which it is counted.
-		if keyhash.IsSealed(value) || p.keyValue(attributes[i], value, 0) != value {
-			return
-		}
+// seal replaces the secrets among values that are hashed together. written and counted are their
+// spellings under the former rules and the current ones.
+func (p *Policy) seal(attributes, values, written, counted []string) {
+	if len(values) == 0 || slices.ContainsFunc(values, keyhash.IsSealed) {
+		return
 	}
 
-	part := digestOf(appendValues(nil, values...))
+	parts := slices.Compact([]string{string(appendDigest(nil, written)), string(appendDigest(nil, counted))})
 	for i, value := range values {
 		// The directory holds the ids of customers and the hashes of API keys anyway, and finds overrides by them.
 		inDirectory := attributes[i] == "customer" || (attributes[i] == apiKeyAttribute && isGatewayHash(value))
-		if value != "" && !inDirectory && p.IsSecret(attributes[i]) {
-			values[i] = keyhash.Seal(value, string(part[:]))
+		// Only a route or an address itself tells which spelling applies.
+		respelled := value != counted[i]
+		if value != "" && !inDirectory && !respelled && p.IsSecret(attributes[i]) {
+			values[i] = keyhash.Seal(value, parts...)
 		}
 	}
 }

@@ -131,3 +131,27 @@ func TestASealedOverrideAnswersToItsValueAndDigest(t *testing.T) {
 		})
 	}
 }
+
+func TestNoOverrideOfAnEarlierReleaseKeepsItsSecret(t *testing.T) {
+	pool := open(t)
+	s := newKeyedStore(t, postgres.New(pool))
+	s.apply(t, "id: pages, key: [tenant, authorization, route]")
+	key := []string{"acme", rawKey, "GET /Docs"}
+	numbers := &quota.Numbers{Capacity: new(int64(8)), RefillPerDay: 1}
+	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: "pages", Key: key, Numbers: numbers}))
+	s.set(t, "api", rawKey, 7, time.Time{})
+	_, err := s.Apply(t.Context(), policystore.Change{Delete: []string{"api"}})
+	require.NoError(t, err)
+
+	s.older = nil
+	require.NoError(t, s.AdoptKeys(t.Context()))
+	var stored string
+	require.NoError(t, pool.QueryRow(t.Context(), `SELECT string_agg(o::text, ' ') FROM overrides o`).Scan(&stored))
+	assert.NotContains(t, stored, rawKey)
+	assert.Len(t, s.find(t, policystore.OverrideQuery{Search: keyhash.Digest(rawKey)}), 2)
+
+	s.apply(t, "id: api, key: apiKey")
+	assert.EqualValues(t, 7, s.limit(t, "api", "apiKey", rawKey).Capacity, "the policy is back")
+	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: "pages", Key: key}))
+	assert.Empty(t, s.find(t, policystore.OverrideQuery{Policy: "pages"}))
+}
