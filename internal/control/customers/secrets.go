@@ -12,7 +12,7 @@ import (
 
 // Secrets knows the attributes whose values viewers and the audit log must not get.
 type Secrets struct {
-	// listed has the attributes that a policy calls secret, and named those that a policy matches or counts by.
+	// listed has the attributes that are secret in a policy, and named those that a policy matches or counts by.
 	listed, named map[string]bool
 }
 
@@ -32,6 +32,7 @@ func SecretsOf(set quota.Set) *Secrets {
 		}
 		for _, name := range p.Key {
 			s.named[name] = true
+			s.listed[name] = s.listed[name] || p.IsSecret(name)
 		}
 		for _, conditions := range append([]quota.Conditions{p.Conditions()}, p.Except...) {
 			for name := range conditions {

@@ -92,3 +92,12 @@ func TestACredentialThatAReleaseStoredCanBeRemoved(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, leaks())
 }
+
+func TestACredentialInAPolicysKeyIsHiddenInTheDirectory(t *testing.T) {
+	shown := func(secret []string) string {
+		set := quota.Set{Policies: []quota.Policy{{Key: []string{"session_id"}, Secret: secret}}}
+		return customers.SecretsOf(set).Hide(map[string]string{"session_id": rawKey})["session_id"]
+	}
+	assert.Equal(t, keyhash.Digest(rawKey), shown(nil))
+	assert.Equal(t, rawKey, shown([]string{}))
+}
