@@ -76,7 +76,10 @@ func (l *Ledger) Grant(ctx context.Context, r GrantRequest) (GrantResult, error)
 	if err != nil {
 		return GrantResult{}, err
 	}
-	sameCustomer := g.Key == wanted.Key || e.Account.Meter == blank.Account.Meter && slices.Equal(e.Account.Customer, blank.Account.Customer)
+	// The previous period may have another name for the customer; see CustomerIn.
+	sameCustomer := slices.ContainsFunc(append(previous, blank.Account), func(a quota.Account) bool {
+		return a.Key == g.Key || (a.Meter == e.Account.Meter && slices.Equal(a.Customer, e.Account.Customer))
+	})
 	if !sameCustomer || g.Amount != r.Amount {
 		return GrantResult{}, fmt.Errorf("%w: id: %q already granted %d of meter %s to %q; use a new id for a new grant",
 			quota.ErrConflict, g.ID, g.Amount, e.Account.Meter, e.Account.Customer)

@@ -61,8 +61,9 @@ type version struct {
 	quotas []quota.Policy
 }
 
+// sameQuotas compares what was applied. The start of the current keys is no change of a quota.
 func sameQuotas(a, b []quota.Policy) bool {
-	return slices.EqualFunc(a, b, func(p, q quota.Policy) bool { return reflect.DeepEqual(p, q) })
+	return slices.EqualFunc(a, b, func(p, q quota.Policy) bool { return reflect.DeepEqual(p.AsWritten(), q.AsWritten()) })
 }
 
 // undoneVersion lies between two equal versions, as after weir policy rollback.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -202,7 +203,16 @@ func higher(a, b quota.Amount) quota.Amount {
 	return a
 }
 
-func customerText(values []string) string { return strings.Join(values, "\x00") }
+// customerText identifies a subject. A row and an audit entry can differ in which of its values they show as digests.
+func customerText(values []string) string {
+	digests := slices.Clone(values)
+	for i, value := range values {
+		if !quota.IsDigest(value) {
+			digests[i] = keyhash.Digest(value)
+		}
+	}
+	return strings.Join(digests, " ")
+}
 
 // Units returns an amount as exports show it: nil if it is unlimited.
 func Units(a quota.Amount) *int64 {

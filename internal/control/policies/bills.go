@@ -56,7 +56,7 @@ func (e *Editor) watchOverage(ctx context.Context, p *quota.Policy, key []string
 		return func() []string { return nil }
 	}
 
-	erased := e.Plans.WatchOverage(ctx, p.MeterName(), p.Customer(KeyAttributes(p, key)))
+	erased := e.Plans.WatchOverage(ctx, p.MeterName(), e.rowName(ctx, p, key))
 	return func() []string {
 		switch units, err := erased(); {
 		case err != nil:
@@ -76,5 +76,14 @@ func (e *Editor) unreached(ctx context.Context, p *quota.Policy, key []string) [
 
 	ctx, cancel := context.WithTimeout(ctx, previewTime)
 	defer cancel()
-	return e.Plans.Ledger.Bills().UnreachedOf(ctx, p.MeterName(), p.Customer(KeyAttributes(p, key)))
+	return e.Plans.Ledger.Bills().UnreachedOf(ctx, p.MeterName(), e.rowName(ctx, p, key))
+}
+
+// rowName returns the name of a key's latest usage row. If the ledger fails, the caller's own read reports that.
+func (e *Editor) rowName(ctx context.Context, p *quota.Policy, key []string) []string {
+	attributes := KeyAttributes(p, key)
+	if name, err := e.Plans.Ledger.CustomerIn(ctx, p.MeterName(), "", attributes); err == nil {
+		return name
+	}
+	return p.Customer(attributes)
 }
