@@ -57,7 +57,8 @@ func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 		return
 	}
 	l := &c.left
-	l.file, l.temporary = snapshot+usageSuffix, temporary
+	l.file = snapshot + usageSuffix
+	l.temporary = temporary
 	c.corrections.file = snapshot + correctionsSuffix
 	info, err := os.Stat(l.file)
 	if errors.Is(err, os.ErrNotExist) {
