@@ -28,6 +28,7 @@ policies:
   - { <<: *all, id: rate, key: customer, match: { tier: gold } }
   - { <<: *all, id: routes, key: route }
   - { <<: *all, id: slots, key: customer, algorithm: concurrency, limit: 5000 }
+  - { <<: *all, id: subjects, key: sub }
   - { <<: *all, id: tiers, key: tier }
   - { <<: *all, id: users, key: user }`))
 	require.NoError(t, err)
@@ -42,6 +43,7 @@ policies:
 		"with a caller":     {request: "customer=acme user=ann ip=192.0.2.1", want: "address contract pages slots users"},
 		"only a user":       {request: "user=ann plan=pro", want: "users"},
 		"with a pool":       {request: "user=ann model=large", want: "users"},
+		"a token's subject": {request: "sub=1 model=large", want: "subjects"},
 		"only a pool":       {request: "model=large plan=pro", want: "models"},
 		"only a plan":       {request: "plan=pro"},
 		"named policies":    {request: "customer=acme plan=pro", named: []string{"calls", "everybody", "plans"}, want: "calls everybody plans"},

@@ -55,7 +55,7 @@ func (r Reset) isGroup(name string) bool {
 	return IsRoute(name) || name == "method" || name == "plan"
 }
 
-var callerName = regexp.MustCompile(`(?i)^(ip|(customer|tenant|account|user|email)[_.-]?(id|name)?)$`)
+var callerName = regexp.MustCompile(`(?i)^(ip|sub|uid|(customer|tenant|account|user|email)[_.-]?(id|name)?)$`)
 
 // isCaller reports whether an attribute is known to say who is calling.
 func isCaller(name string) bool { return callerName.MatchString(name) || secrecy.InRequest(name) }
