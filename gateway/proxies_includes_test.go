@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"bufio"
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
@@ -100,6 +101,25 @@ func TestSedChangesTheKeysHeader(t *testing.T) {
 		s.app.last.Store(&http.Request{})
 		s.post(t, "/", "X-Token: fresh", "X-Token: spent")
 		assert.NotContains(t, fmt.Sprint(s.app.last.Load().Header), "spent", "a second line is counted or dropped")
+	})
+}
+
+func TestEachCountedAnswerStatesTheLimitOnce(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
+		s.enforce(t, generous)
+		statesOnce := func(r reply, status int) {
+			t.Helper()
+			assert.Equal(t, status, r.status)
+			assert.Equal(t, `"all"`, withoutParameters("rt", r.header["Ratelimit"]...), status)
+			assert.Equal(t, `"all"`, withoutParameters("qw", r.header["Ratelimit-Policy"]...), status)
+		}
+
+		statesOnce(s.post(t, "/", "Expect: 100-continue"), http.StatusOK)
+
+		c := s.dial(t)
+		fmt.Fprint(c, "GET /socket HTTP/1.1\r\nHost: example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+		statesOnce(readReply(bufio.NewReader(c)), http.StatusSwitchingProtocols)
 	})
 }
 
