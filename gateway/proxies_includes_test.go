@@ -123,6 +123,14 @@ func TestEachCountedAnswerStatesTheLimitOnce(t *testing.T) {
 	})
 }
 
+func TestAClientCannotCallTheCheckOfNginx(t *testing.T) {
+	needProxies(t)
+	s := newSite(t, starter("nginx.conf"), patient.Replace(shipped(t, "nginx.conf")))
+
+	assert.Equal(t, []int{404, 404, 404}, s.statuses(t, 3, "/.weir/ask"))
+	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))
+}
+
 func TestTheScriptServesAnOlderHAProxyFile(t *testing.T) {
 	needProxies(t)
 	s := newSite(t, starter("haproxy.cfg"), patient.Replace(string(guide.Read(t, "testdata/haproxy-0.11.0.cfg"))))
