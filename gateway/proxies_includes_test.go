@@ -104,6 +104,46 @@ func TestSedChangesTheKeysHeader(t *testing.T) {
 	})
 }
 
+const anotherHeader = "Use another header for the key"
+
+func TestAnotherHeaderForTheKeyHasOneSpelling(t *testing.T) {
+	edit := strings.NewReplacer(
+		"X-Api-Key", "X-Auth-Token", "http_x_api_key", "http_x_auth_token", "\nhttp {", "\nhttp { underscores_in_headers on;",
+	)
+	eachProxy(t, func(t *testing.T, file string) {
+		config := patient.Replace(shipped(t, file))
+		if file != "haproxy.cfg" {
+			config = withLines(t, file, anotherHeader)
+		}
+		s := newSite(t, starter(file), edit.Replace(config))
+		s.enforce(t, generous)
+
+		for _, spelling := range []string{"X_Auth_Token", "X_Auth-Token", "X-Auth_Token", "X.Auth.Token", "X-Auth.Token"} {
+			got := s.appGets(t, "X-Auth-Token: counted", spelling+": forged")
+			assert.Contains(t, got.Get("X-Auth-Token"), "counted")
+			assert.Empty(t, got.Get(spelling), spelling)
+		}
+	})
+}
+
+func TestAProxyCountsKeysInBothHeaders(t *testing.T) {
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, anotherHeader)
+	first, second, _ := strings.Cut(section.Blocks(t, "caddyfile")[1], "# In place of the second")
+	edit := strings.NewReplacer(
+		"&keyHeader=X-Api-Key", "",
+		"set $weir_key $http_x_api_key;", section.Blocks(t, "nginx")[1], "proxy_set_header X-Api-Key $weir_key;", "",
+		"vars weir_key {header.X-Api-Key}", first, "header_up X-Api-Key {vars.weir_key}", second,
+	)
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), edit.Replace(patient.Replace(shipped(t, file))))
+
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-anna"))
+		assert.Equal(t, 429, s.post(t, "/", "X-Api-Key: key-of-anna").status)
+		assert.Equal(t, 200, s.post(t, "/", "X-Api-Key: key-of-ben").status)
+		assert.Equal(t, 200, s.post(t, "/", "Authorization: Bearer key-of-ben").status)
+	})
+}
+
 func TestEachCountedAnswerStatesTheLimitOnce(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
