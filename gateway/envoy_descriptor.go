@@ -27,6 +27,8 @@ type requestDescriptor struct {
 	// unit of the hits; empty when they are the plain cost.
 	unit             string
 	settle, negative bool
+	// legacy asks for the older headers too.
+	legacy bool
 }
 
 // corrects reports whether the hits are applied without a check.
@@ -45,6 +47,11 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 			d.settle = true
 		case "weir.unit":
 			d.unit = strings.ToValidUTF8(value, "!")
+		case "weir.legacy":
+			if value != "true" && value != "false" {
+				return d, fmt.Errorf("%w: the entry weir.legacy cannot be %.100q; use true or false", quota.ErrInvalid, value)
+			}
+			d.legacy = value == "true"
 		case stage.Attribute:
 			d.attributes[key] = value
 		case "weir.method":
@@ -75,7 +82,7 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 }
 
 // weirEntries are the names with the reserved prefix that readDescriptor knows.
-var weirEntries = []string{"weir.method", "weir.path", "weir.api_key", "weir.authorization", "weir.unit", stage.Attribute}
+var weirEntries = []string{"weir.method", "weir.path", "weir.api_key", "weir.authorization", "weir.unit", "weir.legacy", stage.Attribute}
 
 func checkEntryName(name string) error {
 	if strings.HasPrefix(name, "weir.") && !slices.Contains(weirEntries, name) {
@@ -114,7 +121,7 @@ func (h httpEntries) addTo(attributes map[string]string) error {
 }
 
 func (d requestDescriptor) check() *weirv1.CheckRequest {
-	check := &weirv1.CheckRequest{Attributes: d.attributes, Cost: new(d.hits), RequireRemaining: d.hits == 0}
+	check := &weirv1.CheckRequest{Attributes: d.attributes, Cost: new(d.hits), RequireRemaining: d.hits == 0, LegacyHeaders: d.legacy}
 	if d.unit != "" {
 		*check.Cost, check.Costs = 1, map[string]int64{d.unit: d.hits}
 	}

@@ -244,6 +244,7 @@ func TestEnvoyEntries(t *testing.T) {
 	for cause, ds := range map[string][]*commonv3.RateLimitDescriptor{
 		`unknown entry "weir.apikey"`: {entries("weir.apikey", "k")},
 		"needs an entry weir.method":  {entries("weir.path", "/")},
+		`cannot be "yes"; use true`:   {entries("weir.legacy", "yes")},
 		"too many entries":            {entries(slices.Repeat([]string{"a", "b"}, 65)...)},
 		"too many descriptors":        slices.Repeat([]*commonv3.RateLimitDescriptor{{}}, 1001),
 	} {

@@ -88,6 +88,13 @@ func expectGRPCDenial(t *testing.T, p proxy, method, apiKey string) {
 	assert.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
 }
 
+func TestInteropEnvoyDeliversTheOlderHeaders(t *testing.T) {
+	t.Parallel()
+	for _, file := range envoyFiles {
+		t.Run(file, envoySite(t, patient.Replace(yamlGateway(t, file, "older-headers"))).deliversTheOlderHeaders)
+	}
+}
+
 func TestInteropEnvoyHasManyChecksInFlight(t *testing.T) {
 	t.Parallel()
 	s, ca := newSecuredBackends(t, envoyProtocol)

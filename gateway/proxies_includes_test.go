@@ -183,14 +183,17 @@ func TestTheScriptServesAnOlderHAProxyFile(t *testing.T) {
 
 func TestAProxyDeliversTheOlderHeaders(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, starter(file), withOption(patient.Replace(shipped(t, file)), "legacy=true"))
-		for _, remaining := range []string{"1", "0", "0"} {
-			r := s.post(t, "/")
-			assert.Equal(t, []string{remaining}, r.header["Ratelimit-Remaining"], r.status)
-			assert.Equal(t, []string{"1"}, r.header["Ratelimit-Limit"], r.status)
-			assert.Len(t, r.header["Ratelimit-Reset"], 1, r.status)
-		}
+		newSite(t, starter(file), withOption(patient.Replace(shipped(t, file)), "legacy=true")).deliversTheOlderHeaders(t)
 	})
+}
+
+func (s *site) deliversTheOlderHeaders(t *testing.T) {
+	for _, remaining := range []string{"1", "0", "0"} {
+		r := s.post(t, "/")
+		assert.Equal(t, []string{remaining}, r.header["Ratelimit-Remaining"], r.status)
+		assert.Equal(t, []string{"1"}, r.header["Ratelimit-Limit"], r.status)
+		assert.Len(t, r.header["Ratelimit-Reset"], 1, r.status)
+	}
 }
 
 func TestADeniedGRPCCallIsResourceExhausted(t *testing.T) {

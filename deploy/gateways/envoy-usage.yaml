@@ -181,6 +181,8 @@ static_resources:
                     - request_headers: { header_name: weir-plan, descriptor_key: plan, skip_if_absent: true }
                     - request_headers: { header_name: weir-tenant, descriptor_key: tenant, skip_if_absent: true }
                     - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
+                    # To send the older headers too:
+                    # - generic_key: { descriptor_key: weir.legacy, descriptor_value: "true" }
                   # After the response: charge its tokens, into debt if need be.
                   - apply_on_stream_done: true
                     hits_addend: { format: "%DYNAMIC_METADATA(weir:tokens)%" }

@@ -128,6 +128,8 @@ static_resources:
                     - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
                     # To leave the plan to the app:
                     # - generic_key: { descriptor_key: weir.stage, descriptor_value: address }
+                    # To send the older headers too:
+                    # - generic_key: { descriptor_key: weir.legacy, descriptor_value: "true" }
               response_headers_to_add:
               - header: { key: vary, value: Origin }
               # This adds to the app's own list, which the policy's expose_headers would replace.

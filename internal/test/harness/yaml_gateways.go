@@ -33,6 +33,7 @@ var (
 		"cap-connections": {uncomment("To keep file descriptors free")},
 		"count-by-host":   {uncomment("To count by host")},
 		"fail-closed":     {replaceText("failure_mode_deny: false", "failure_mode_deny: true")},
+		"older-headers":   {uncomment("To send the older headers")},
 		"plan-in-app":     {uncomment("To leave the plan to the app")},
 		"several-nodes":   {uncomment("For each further node")},
 	}
