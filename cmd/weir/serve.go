@@ -15,26 +15,30 @@ import (
 
 func (c *cli) servers() (commands []*cobra.Command) {
 	for _, s := range []struct {
-		use, short string
-		server     interface {
+		use, short, logLevel string
+		server               interface {
 			Register(flags *pflag.FlagSet)
 			Run(ctx context.Context) error
 		}
 	}{
-		{"serve", "Run a node and a coordinator in one process, for one machine", &app.SingleConfig{Out: c.out}},
-		{"regional", "Run a limiter node", &app.RegionalConfig{}},
-		{"coordinator", "Run a coordinator", &app.CoordinatorConfig{}},
-		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", &app.ProxyConfig{}},
-		{"dev", "Run a coordinator and three regions in this process, to try Weir", &dev.Config{Out: c.out}},
+		{"serve", "Run a node and a coordinator in one process, for one machine", "info", &app.SingleConfig{Out: c.out}},
+		{"regional", "Run a limiter node", "info", &app.RegionalConfig{}},
+		{"coordinator", "Run a coordinator", "info", &app.CoordinatorConfig{}},
+		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", "info", &app.ProxyConfig{}},
+		{"dev", "Run a coordinator and three regions in this process, to try Weir", "warn", &dev.Config{Out: c.out}},
 	} {
 		var profiles profiler
+		var log serverLog
 		cmd := c.local(s.use, s.short, func(ctx context.Context) error {
 			ctx, release := untilHangup(ctx)
 			defer release()
 
-			app.LimitMemory()
-			return profiles.during(ctx, s.server.Run)
+			return log.during(func() error {
+				app.LimitMemory()
+				return profiles.during(ctx, s.server.Run)
+			})
 		})
+		log.register(cmd.Flags(), s.logLevel)
 		profiles.register(cmd.Flags())
 		s.server.Register(cmd.Flags())
 		commands = append(commands, cmd)

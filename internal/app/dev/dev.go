@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
@@ -64,7 +63,6 @@ func (c *Config) Register(f *pflag.FlagSet) {
 
 // Run serves until ctx ends.
 func (c *Config) Run(ctx context.Context) error {
-	slog.SetLogLoggerLevel(slog.LevelWarn)
 	bind := cmp.Or(c.Bind, loopback)
 	if err := app.CheckBind(bind); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
