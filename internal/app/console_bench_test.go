@@ -164,6 +164,7 @@ func BenchmarkConsolePages(b *testing.B) {
 	for _, p := range []struct{ name, page, want string }{
 		{"overview", "?range=10m", "10,000"},
 		{"customers", "customers", "1,000,000 in all"},
+		{"customers-with-usage", "customers?q=t9999", "of 300,000"},
 		{"customers-by-name", "customers?q=company+9999", "Company 99990"},
 		{"customers-none", "customers?q=nobody", "No customer matches"},
 		{"customer", "customer?a.customer=t7", "Yesterday"},

@@ -148,6 +148,7 @@ func (d *supportDesk) explainDenials(t *testing.T) {
 	d.awaitText(t, acmePage, `Limited by monthly.*About 3 denied.*monthly</a> <span class="muted">limit reached`)
 	assert.Contains(t, d.act(http.StatusOK, "grant", "target", "monthly", "grant", "g1", "amount", "10"), "The top-up is added")
 	require.True(t, d.admits(t, 0, acme, 1))
+	d.awaitText(t, "customers?q=acme", `Recently denied.*6 of 15 <bdi>monthly.*"Denied since yesterday">3<`)
 
 	assert.Contains(t, d.act(http.StatusBadRequest, "block", "for", "a while", "message", "my reason"), `value="my reason"`)
 	d.act(http.StatusOK, "block", "for", "1h", "message", markup)
@@ -158,6 +159,11 @@ func (d *supportDesk) explainDenials(t *testing.T) {
 	d.act(http.StatusOK, "unblock", "attribute", "customer", "value", "acme")
 	d.act(http.StatusOK, "block", "for", "ever", "key", "sha256:"+acme["apiKey"])
 	value := regexp.MustCompile(`Block on apiKey <bdi>(.*?)</bdi>`).FindStringSubmatch(d.awaitText(t, acmePage, `This apiKey is blocked.*Block on apiKey`))[1]
+	assert.Equal(t, "sha256:"+acme["apiKey"], value, "the block has the name that the user chose")
+	d.awaitText(t, acmePage, value+`</code>(</a>)?\s*<span class="badge dot bad">Blocked<`)
+	d.awaitText(t, "customers?q=acme", "1 blocked")
+	d.awaitText(t, "blocks", "apiKey="+value)
+	d.awaitText(t, "audit?kind=block", value)
 	d.act(http.StatusOK, "unblock", "attribute", "apiKey", "value", value)
 	d.awaitText(t, acmePage, `Passing now, but denied in the last minute`)
 

@@ -276,6 +276,7 @@ func TestConsoleAccess(t *testing.T) {
 	viewer, revoked, otherSite := as("viewer"), as("editor"), as("admin")
 	anonymous := &visitor{tb: t, client: c.client(t, ""), base: viewer.base}
 	otherSite.header = http.Header{"Sec-Fetch-Site": {"same-site"}}
+	as("editor").post(http.StatusForbidden, "usage-review", nil)
 	_, err := weirv1connect.NewTokenServiceClient(c.as(t, "admin"), c.coordinator).RevokeToken(t.Context(), &weirv1.RevokeTokenRequest{Name: "editor"})
 	require.NoError(t, err)
 
@@ -286,7 +287,7 @@ func TestConsoleAccess(t *testing.T) {
 	}
 	for _, action := range []string{
 		"customer/override", "customer/remove", "customer/grant", "customer/reset", "customer/plan", "customer/block", "customer/unblock",
-		"policies/edit", "policies/fill", "rollback", "regions/drain", "regions/resume", "regions/remove",
+		"policies/edit", "policies/fill", "rollback", "regions/drain", "regions/resume", "regions/remove", "usage-review",
 	} {
 		for _, v := range []*visitor{anonymous, viewer, revoked, otherSite} {
 			v.post(http.StatusForbidden, action, nil)

@@ -14,15 +14,19 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/app/dev"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/quota"
 )
 
 // A newcomer's way through weir dev. make screenshot runs it to take its pictures.
@@ -74,6 +78,7 @@ func TestConsoleTour(t *testing.T) {
 
 	b.tourTheTraffic()
 	b.tourTheDirectory()
+	b.tourADowngrade("http://" + address(port+1))
 
 	b.open("policies")
 	assert.Contains(t, b.text("#policies"), "Allows a burst of 20 requests, then 100 per minute, for each apiKey.")
@@ -194,10 +199,62 @@ func (b *browser) tourTheDirectory() {
 	b.fill("[name=plan]", "growth")
 	b.follow("[data-form=plan] button")
 	assert.Contains(b.t, b.text("#profile dl"), "growth")
-	b.open("usage-review")
-	b.inspect("usage-review")
 	b.open("usage-export")
 	b.inspect("usage-export")
+}
+
+// tourADowngrade blocks one of a customer's two keys, and decides the bill that their downgrade has put to review.
+func (b *browser) tourADowngrade(node string) {
+	ctx := b.t.Context()
+	policies, err := quota.Parse([]byte(`policies:
+  - { id: lite, match: { plan: lite }, key: customer, algorithm: quota, meter: renders, limit: 1000/month, soft: true, onStoreFailure: local }
+  - { id: studio, match: { plan: studio }, key: customer, algorithm: quota, meter: renders, limit: 50000/month, soft: true, onStoreFailure: local }`))
+	require.NoError(b.t, err)
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
+	require.NoError(b.t, err)
+	_, err = weirv1connect.NewPolicyServiceClient(http.DefaultClient, b.server).Apply(ctx, &weirv1.ApplyRequest{Policies: objects})
+	require.NoError(b.t, err)
+
+	keys := []*weirv1.CustomerKey{{Digest: keyhash.Digest("leaked")}, {Digest: keyhash.Digest("safe")}}
+	setPlan := func(plan string) {
+		edit := &weirv1.CustomerEdit{Id: "acorn", Name: new("Acorn Films"), Attributes: map[string]string{"plan": plan}, Keys: keys}
+		_, err := weirv1connect.NewCustomerServiceClient(http.DefaultClient, b.server).SetCustomer(ctx, &weirv1.SetCustomerRequest{Customer: edit})
+		require.NoError(b.t, err)
+	}
+	awaitPage := func(page, selector, text string) {
+		await(b.t, func(c *assert.CollectT) {
+			b.open(page)
+			assert.Contains(c, b.text(selector), text)
+		})
+	}
+
+	setPlan("studio")
+	limiter := weirv1connect.NewLimiterServiceClient(http.DefaultClient, node)
+	check := &weirv1.CheckRequest{Attributes: map[string]string{"customer": "acorn"}, Cost: new(int64(4762)), Look: true}
+	await(b.t, func(c *assert.CollectT) {
+		a, _ := limiter.Check(ctx, check)
+		assert.Contains(c, a.String(), "studio")
+	})
+	check.Look = false
+	_, err = limiter.Check(ctx, check)
+	require.NoError(b.t, err)
+	awaitPage("customers", "#customers", "4,762 of 50,000 renders")
+	setPlan("lite")
+
+	b.follow("#customers a[href$=acorn]")
+	b.click("[data-form=block] summary")
+	b.fill("[data-form=block] [name=key]", keys[0].GetDigest())
+	b.follow("[data-form=block] button")
+	assert.Contains(b.t, b.text("#keys p:has(.bad)"), keys[0].GetDigest())
+	assert.NotContains(b.t, b.text("#keys p:has(.bad)"), keys[1].GetDigest())
+	b.inspect("blocked-key")
+	awaitPage("customers", "#customers", "4,762 of 1,000 renders")
+	b.inspect("customers-use")
+
+	awaitPage("usage-review?meter=renders", "main", "Bill by the plan: overage 3,762")
+	b.inspect("usage-review")
+	b.follow(".decision [value=planned]")
+	assert.Contains(b.t, b.text("main"), "No bill is to review")
 }
 
 // revokeKeys starts on the page of a customer with one key.

@@ -9,6 +9,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/control/paging"
 	editing "github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/model/directory"
 	subjects "github.com/weirhq/weir/internal/model/subject"
@@ -35,13 +36,19 @@ type customerView struct {
 	// Profile is nil unless the directory knows the customer. Stranger says that it has others.
 	Profile  *profile
 	Stranger bool
-	Blocks   []*weirv1.Block
+	Blocks   []namedBlock
 	// MissingDirectory says why the profile and the blocks are unknown.
 	MissingDirectory string
 	// Minutes is nil for a customer of the directory, unless one of their days is open.
 	Minutes *minutesView
 	// BlockLink offers to block a stranger by the attributes that their limits count.
 	BlockLink string
+}
+
+// namedBlock has the Name by which the page lists the blocked value.
+type namedBlock struct {
+	*weirv1.Block
+	Name string
 }
 
 // RecentlyDenied reveals a customer who spends tokens as fast as they refill, and so passes some looks.
@@ -185,9 +192,26 @@ func (pg *customerPage) readDirectory(ctx context.Context, v *customerView, poli
 	if len(blocked) == 0 {
 		return nil
 	}
-	list, err := pg.blockAPI.ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: blocked, Limit: maxShownKeys})
-	v.Blocks = list.GetBlocks()
+	list, err := pg.blockAPI.ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: blocked, Limit: paging.Max})
+	for _, b := range list.GetBlocks() {
+		v.addBlock(b, s.customer)
+	}
 	return err
+}
+
+// addBlock lists a block, and marks the key that it is on. c is nil for a stranger.
+func (v *customerView) addBlock(b *weirv1.Block, c *directory.Customer) {
+	named := namedBlock{b, b.GetValue()}
+	if c != nil && b.GetAttribute() == directory.KeyAttribute {
+		if key, has := keyBehind(c, b.GetValue()); has {
+			named.Name = key.String()
+			v.Profile.markBlocked(key, b)
+		}
+	}
+
+	if len(v.Blocks) < maxShownKeys {
+		v.Blocks = append(v.Blocks, named)
+	}
 }
 
 // completeCards adds what the monitor and the database know.

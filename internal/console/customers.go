@@ -1,21 +1,28 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/customers/sheet"
+	"github.com/weirhq/weir/internal/control/denials"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/model/directory"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
+
+// maxListedQuotas is how many quotas a row of the list shows.
+const maxListedQuotas = 2
 
 // selection is the part of the directory that a list or a download shows.
 type selection struct {
@@ -33,6 +40,7 @@ type customersPage struct {
 	customerPage *customerPage
 	lookupPage   *lookupPage
 	customerAPI  services.Customers
+	denials      denials.Store
 }
 
 func (pg *customersPage) selectionOf(form url.Values) (selection, error) {
@@ -67,6 +75,24 @@ type customerRow struct {
 	Status *customers.Status
 	// Matched names the attributes that the search has found.
 	Matched []string
+	// Quotas are the fullest ones, and MoreQuotas counts the others.
+	Quotas     []quotaUse
+	MoreQuotas int
+	// Denied counts the denials of today and yesterday.
+	Denied int64
+}
+
+type quotaUse struct{ customers.QuotaUse }
+
+// Percent exceeds 100 with an overage, and is 0 without a limit.
+func (u quotaUse) Percent() float64 {
+	switch {
+	case u.Unlimited:
+		return 0
+	case u.Allowed <= 0 && u.Used > 0:
+		return 100
+	}
+	return percentOf(u.Used, u.Allowed)
 }
 
 // show lists the directory. While that is empty, the look-up takes its place.
@@ -113,7 +139,44 @@ func (pg *customersPage) read(ctx context.Context, v *customersView) (err error)
 		row.Attributes, row.Keys = secrets.Hide(customer.Attributes), customer.KeysAt(time.Now())
 		v.Rows = append(v.Rows, row)
 	}
+	return pg.addActivity(ctx, v)
+}
+
+// addActivity gives the rows their use of quotas and their recent denials. Its queries depend on the page's size only.
+func (pg *customersPage) addActivity(ctx context.Context, v *customersView) error {
+	var ids []string
+	for _, customer := range v.Customers {
+		ids = append(ids, customer.ID)
+	}
+	yesterday := denial.DayOf(time.Now()).AddDate(0, 0, -1)
+	denied, err := pg.denials.Totals(ctx, ids, yesterday)
+	if err != nil {
+		return err
+	}
+
+	for i := range v.Rows {
+		row := &v.Rows[i]
+		uses, err := pg.customerAPI.Store.QuotaUses(ctx, &v.Customers[i], row.Status)
+		if err != nil {
+			return err
+		}
+		row.Quotas, row.MoreQuotas = fullestQuotas(uses)
+		row.Denied = denied[row.ID]
+	}
 	return nil
+}
+
+// fullestQuotas leaves out the quotas that allow nothing and were not used, such as credits that nobody has bought.
+func fullestQuotas(uses []customers.QuotaUse) (fullest []quotaUse, more int) {
+	for _, use := range uses {
+		if use.Unlimited || use.Allowed > 0 || use.Used > 0 {
+			fullest = append(fullest, quotaUse{use})
+		}
+	}
+	slices.SortStableFunc(fullest, func(a, b quotaUse) int { return cmp.Compare(b.Percent(), a.Percent()) })
+
+	more = max(0, len(fullest)-maxListedQuotas)
+	return fullest[:len(fullest)-more], more
 }
 
 func (pg *customersPage) download(ctx context.Context, w http.ResponseWriter, r *request) error {

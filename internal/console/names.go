@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/customers"
@@ -81,7 +82,25 @@ func (l *linker) addNames(ctx context.Context, links []*customerLink) {
 				}
 			}
 			who.Owner, who.Name = customer.ID, cmp.Or(customer.Name, customer.ID)
+			if key, has := keyBehind(&customer, who.digest); has {
+				who.Key = strings.ReplaceAll(who.Key, who.digest, key.String())
+			}
 		}
 		return err
 	})
+}
+
+// keyBehind returns the API key hash, as a customer's page lists it, for which a stored digest stands.
+func keyBehind(c *directory.Customer, digest string) (key keyhash.Hash, has bool) {
+	stored, ok := keyhash.ParseDigest(digest)
+	if !ok {
+		return 0, false
+	}
+
+	for _, k := range c.Keys {
+		if k.Hash == stored || k.Hash.Rehashed() == stored {
+			return k.Hash, true
+		}
+	}
+	return 0, false
 }

@@ -42,6 +42,8 @@ type keyRow struct {
 	// Link leads to the limits of this key. It is empty when no policy uses keys, or when the page shows them.
 	Link  string
 	Shown bool
+	// Block is nil unless the key itself is blocked.
+	Block *weirv1.Block
 }
 
 func (pg *customerPage) readProfile(ctx context.Context, policies *catalogue, s *subject) (*profile, error) {
@@ -89,4 +91,10 @@ func (pg *customerPage) keyRow(policies *catalogue, s *subject, key directory.Ke
 	ref, err := pg.sealer.referenceFor(policies, attributes, s.ref.Policy)
 	row.Link = ref.Link("customer")
 	return row, err
+}
+
+func (p *profile) markBlocked(key keyhash.Hash, b *weirv1.Block) {
+	if i := slices.IndexFunc(p.Keys, func(row keyRow) bool { return row.Hash == key }); i >= 0 {
+		p.Keys[i].Block = b
+	}
 }

@@ -104,6 +104,9 @@ var notices = map[string]string{
 	"cancel-change": "The pending change is cancelled.",
 	"cap":           "The cap is saved.",
 
+	"bill-planned": "The row is billed by the plan.",
+	"bill-kept":    "The row keeps its bill.",
+
 	"sign-up":    "The customer is added.",
 	"add-key":    "The key is added.",
 	"revoke-key": "The key is revoked, or has its end.",

@@ -122,7 +122,7 @@ func (w *wiring) routeCustomers(rt *router) {
 
 	customers := &customersPage{
 		layout: w.layout, database: w.database, sealer: w.sealer, downloader: w.downloader,
-		customerPage: customer, lookupPage: lookup, customerAPI: w.Customers,
+		customerPage: customer, lookupPage: lookup, customerAPI: w.Customers, denials: w.Denials.History.Store,
 	}
 	rt.get("customers", readProcedure, customers.show)
 	rt.post("customers", readProcedure, w.sealer.submitSearch("customers"))
@@ -144,8 +144,9 @@ func (w *wiring) routeUsage(rt *router) {
 	rt.get("usage-export", readProcedure, export.show)
 	rt.get("usage.csv", readProcedure, export.download)
 
-	review := &usageReviewPage{layout: w.layout, database: w.database, linker: w.linker, ledger: w.Usage.Ledger}
+	review := &usageReviewPage{layout: w.layout, database: w.database, linker: w.linker, usageAPI: w.Usage}
 	rt.get("usage-review", readProcedure, review.show)
+	rt.post("usage-review", appv1connect.BillingServiceSetIncludedProcedure, review.decide)
 }
 
 func (w *wiring) routeHotSpots(rt *router) {

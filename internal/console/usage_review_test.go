@@ -3,12 +3,16 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -40,6 +44,50 @@ func TestTheConsoleListsTheBillsToReview(t *testing.T) {
 	mistyped := get(t, c, "usage-review?period=2026-12")
 	assert.Equal(t, http.StatusBadRequest, mistyped.Code)
 	assert.Contains(t, mistyped.Body.String(), "is not a period label")
+}
+
+func TestAnAdminDecidesABillToReview(t *testing.T) {
+	for choice, want := range map[string]struct{ button, overage string }{"planned": {"Bill by the plan", "234"}, "kept": {"Keep", "0"}} {
+		t.Run(choice, func(t *testing.T) {
+			c := newConsole(t, &steadyNode{})
+			policies, err := quota.Parse([]byte(`- { id: calls, key: customer, algorithm: quota, period: lifetime, limit: 1000, soft: true, onStoreFailure: local }`))
+			require.NoError(t, err)
+			_, err = c.Policies.Store.Apply(t.Context(), policystore.Change{Policies: policies})
+			require.NoError(t, err)
+			for _, who := range []string{`"><b>acme`, "bolt"} {
+				attributes := map[string]string{"customer": who}
+				limit, _ := quota.NewIndex(quota.Set{Policies: policies}, nil).Limit("calls", attributes)
+				_, err = c.Usage.Ledger.ReportUsage(t.Context(), []quota.Usage{{
+					Account: limit.Account(attributes, time.Now()),
+					Record:  quota.Record{Writers: map[string]quota.Counts{"eu@1": {Spent: 1234}}, Included: &quota.Amount{Unlimited: true}},
+				}})
+				require.NoError(t, err)
+			}
+			listed := get(t, c, "usage-review").Body.String()
+			assert.Contains(t, listed, fmt.Sprintf(`value="%s">%s: overage %s<`, choice, want.button, want.overage))
+			assert.NotContains(t, listed, "<b>acme")
+
+			form := url.Values{"meter": {"calls"}, "period": {"lifetime"}, "choice": {choice}, "message": {"agreed by phone"}}
+			post := func() *httptest.ResponseRecorder {
+				w := httptest.NewRecorder()
+				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, Path+"usage-review?meter=calls", strings.NewReader(form.Encode()))
+				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+				c.Handler().ServeHTTP(w, r)
+				return w
+			}
+			assert.Equal(t, http.StatusBadRequest, post().Code, "no form decides all rows")
+			form.Set("customer", `"><b>acme`)
+			assert.Equal(t, Path+"usage-review?done=bill-"+choice+"&meter=calls", post().Header().Get("Location"))
+
+			listed = get(t, c, "usage-review").Body.String()
+			assert.NotContains(t, listed, "acme")
+			assert.Contains(t, listed, "bolt")
+			billed, err := c.Usage.GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: form["customer"]})
+			require.NoError(t, err)
+			assert.Equal(t, want.overage, fmt.Sprint(billed.GetEntries()[0].GetOverage()), "the button has shown the overage")
+			assert.Regexp(t, `(?s)include.*acme.*agreed by phone`, get(t, c, "audit").Body.String())
+		})
+	}
 }
 
 func TestTheReviewOpensWithAPeriodThatHasEnded(t *testing.T) {

@@ -93,14 +93,13 @@ func (r *rules) idleCap(c *directory.Customer, meter string) (reasons []string) 
 }
 
 // atCap returns the meters on which a customer has reached their cap.
-func (s *Store) atCap(ctx context.Context, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
-	usageByKey := map[string]usageByMeter{}
+func (s *Store) atCap(ctx context.Context, c *directory.Customer, status *Status) (meters []string, err error) {
 	for _, meter := range slices.Sorted(maps.Keys(c.Caps)) {
-		quotas := cappedQuotas(policies, meter)
+		quotas := cappedQuotas(status.Policies, meter)
 		if len(quotas) == 0 {
 			continue
 		}
-		entries, err := s.currentUsage(ctx, quotas[0], c, usageByKey)
+		entries, err := s.currentUsage(ctx, quotas[0], c, status.usage)
 		if err != nil {
 			return nil, err
 		}

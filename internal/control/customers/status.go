@@ -17,12 +17,18 @@ type Status struct {
 	Policies []*quota.Policy
 	// Block is the longest on the customer or an attribute, or the shortest if each key has one. It may be nil.
 	Block *block.Block
+	// BlockedKeys counts the customer's keys that have a block of their own.
+	BlockedKeys int
 	// Spent has the meters of the hard quotas whose limit in force the reported usage has reached.
 	Spent []string
 	// AtCap is the same for the customer's own caps.
 	AtCap []string
 
 	limited bool
+	// index has the limits in force when the status was read.
+	index *quota.Index
+	// usage holds the running periods that have been read, by key.
+	usage map[string]usageByMeter
 }
 
 // NoLimit reports whether no policy applies, or only ones that are no substitute for a plan.
@@ -54,12 +60,15 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 		c, status := &list[i], &statuses[i]
 		status.Policies = rules.coverage().of(c)
 		status.Block = blocks.of(c)
+		status.BlockedKeys = blocks.countKeys(c)
+		status.index = index
+		status.usage = map[string]usageByMeter{}
 		status.limited = rules.coverage().limits(status.Policies)
-		status.AtCap, err = s.atCap(ctx, c, status.Policies)
+		status.AtCap, err = s.atCap(ctx, c, status)
 		if err != nil {
 			return nil, err
 		}
-		status.Spent, err = s.spent(ctx, index, rules.coverage(), c, status.Policies)
+		status.Spent, err = s.spent(ctx, rules.coverage(), c, status)
 		if err != nil {
 			return nil, err
 		}
@@ -97,8 +106,22 @@ func (all blocksByTarget) of(c *directory.Customer) *block.Block {
 	return block.Longer(longest, firstToEnd)
 }
 
+func (all blocksByTarget) countKeys(c *directory.Customer) (blocked int) {
+	if len(all) == 0 {
+		return 0
+	}
+
+	for _, k := range c.KeysAt(now()) {
+		if all.on(directory.KeyAttribute, k.Hash.Hex()) != nil {
+			blocked++
+		}
+	}
+	return blocked
+}
+
 // spent returns the meters on which a customer's checks are denied until a top-up or the next period.
-func (s *Store) spent(ctx context.Context, index *quota.Index, v *coverage, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+func (s *Store) spent(ctx context.Context, v *coverage, c *directory.Customer, status *Status) (meters []string, err error) {
+	policies := status.Policies
 	byID := make(map[string]*quota.Policy, len(policies))
 	for _, p := range policies {
 		byID[p.ID] = p
@@ -106,13 +129,12 @@ func (s *Store) spent(ctx context.Context, index *quota.Index, v *coverage, c *d
 	isOverflow := overflowsOf(policies)
 
 	listed := map[string]bool{}
-	usageByKey := map[string]usageByMeter{}
 	for _, p := range policies {
 		meter := p.MeterName()
 		if p.Algorithm != quota.Quota || p.Soft || isOverflow[p.ID] || listed[meter] {
 			continue
 		}
-		entries, err := s.currentUsage(ctx, p, c, usageByKey)
+		entries, err := s.currentUsage(ctx, p, c, status.usage)
 		if err != nil {
 			return nil, err
 		}
@@ -123,9 +145,9 @@ func (s *Store) spent(ctx context.Context, index *quota.Index, v *coverage, c *d
 			continue
 		}
 
-		spent := usedUp(index, p, c, entries)
+		spent := usedUp(status.index, p, c, entries)
 		if overflow := byID[p.Overflow]; spent && overflow != nil {
-			spent = usedUp(index, overflow, c, entries)
+			spent = usedUp(status.index, overflow, c, entries)
 		}
 		if spent {
 			meters = append(meters, meter)

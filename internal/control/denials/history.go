@@ -31,6 +31,8 @@ type Store interface {
 	Add(ctx context.Context, counts []denial.Count) error
 	// Counts returns all counts of a customer, in any order.
 	Counts(ctx context.Context, customer string) ([]denial.Count, error)
+	// Totals sums the denials of each customer from a day on, without those of shadow policies.
+	Totals(ctx context.Context, customers []string, from time.Time) (map[string]int64, error)
 	// Forget removes all counts and rows of a customer, and the rows of strangers whose subject has one of the pairs.
 	Forget(ctx context.Context, customer string, pairs []string) error
 	// Prune removes the days before one.

@@ -147,6 +147,11 @@ func testDailyCounts(t *testing.T, s denials.Store) {
 	nodes.Wait()
 	require.NoError(t, s.Add(t.Context(), nil))
 	holds("a", count("a", 1, burst, 12), count("a", 1, shadowed, 28), count("a", 2, blocked, 20))
+	for from, want := range map[int]map[string]int64{1: {"a": 32, odd: 4}, 2: {"a": 20, odd: 4}, 3: {}} {
+		totals, err := s.Totals(t.Context(), []string{"a", odd, "never"}, day(from))
+		require.NoError(t, err)
+		assert.Equal(t, want, totals, "from day %d, without shadows", from)
+	}
 	require.NoError(t, s.Prune(t.Context(), day(2)))
 	holds("a", count("a", 2, blocked, 20))
 	require.NoError(t, s.Forget(t.Context(), "a", nil))

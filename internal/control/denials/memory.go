@@ -42,6 +42,22 @@ func (m *Memory) Counts(_ context.Context, customer string) ([]denial.Count, err
 	return denial.Counts(m.customers[customer]), nil
 }
 
+// Totals implements Store.
+func (m *Memory) Totals(_ context.Context, customers []string, from time.Time) (map[string]int64, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	totals := map[string]int64{}
+	for _, customer := range customers {
+		for k, denied := range m.customers[customer] {
+			if !k.Shadow && !k.Day.Before(from) {
+				totals[customer] += denied
+			}
+		}
+	}
+	return totals, nil
+}
+
 // Forget implements Store.
 func (m *Memory) Forget(_ context.Context, customer string, pairs []string) error {
 	m.mu.Lock()

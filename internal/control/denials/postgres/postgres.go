@@ -51,6 +51,21 @@ func (s *Store) Counts(ctx context.Context, customer string) ([]denial.Count, er
 	return counts, pgtx.Translate(err)
 }
 
+// Totals implements denials.Store.
+func (s *Store) Totals(ctx context.Context, customers []string, from time.Time) (map[string]int64, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT customer, sum(denied)::bigint FROM denials
+		WHERE customer = ANY($1) AND day >= $2::date AND denied > 0 GROUP BY customer`, customers, from.Format(time.DateOnly))
+
+	totals := map[string]int64{}
+	var customer string
+	var denied int64
+	_, err := pgx.ForEachRow(rows, []any{&customer, &denied}, func() error {
+		totals[customer] = denied
+		return nil
+	})
+	return totals, pgtx.Translate(err)
+}
+
 // Forget implements denials.Store.
 func (s *Store) Forget(ctx context.Context, customer string, pairs []string) error {
 	return s.locked(ctx, func(tx pgx.Tx) error {
