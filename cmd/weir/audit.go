@@ -61,7 +61,7 @@ func (c *cli) audit() *cobra.Command {
 			})
 			r.Before = e.GetNumber()
 		}
-		if err := c.print(page, rows...); err != nil || !page.GetMore() {
+		if err := c.printWithKeyNames(ctx, page, rows...); err != nil || !page.GetMore() {
 			return err
 		}
 		fmt.Fprintf(c.err, "There are older entries; continue with --before %d\n", r.GetBefore())

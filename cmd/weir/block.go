@@ -44,7 +44,7 @@ func (c *cli) block() *cobra.Command {
 		if expires := a.GetBlock().GetExpires(); expires != nil {
 			until = when(expires)
 		}
-		return c.print(a, []string{fmt.Sprintf("blocked %s until %s", blockCell(a.GetBlock()), until)})
+		return c.printWithKeyNames(ctx, a, []string{fmt.Sprintf("blocked %s until %s", blockCell(a.GetBlock()), until)})
 	})
 	cmd.Long = cmd.Short + `.
 
@@ -82,7 +82,7 @@ func (c *cli) unblock() *cobra.Command {
 		for _, b := range a.GetRemoved() {
 			rows = append(rows, []string{"unblocked " + blockCell(b)})
 		}
-		return c.print(a, rows...)
+		return c.printWithKeyNames(ctx, a, rows...)
 	})
 	cmd.Long = "End a block.\n\nFor a customer who has used up a limit, see weir reset, weir override set --fill and weir grant."
 	key.register(cmd)
@@ -132,7 +132,7 @@ func (c *cli) blockList() *cobra.Command {
 			}
 			more = page.GetMore()
 		}
-		return c.print(all, rows...)
+		return c.printWithKeyNames(ctx, all, rows...)
 	})
 	key.register(cmd)
 	return cmd

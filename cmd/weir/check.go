@@ -52,7 +52,7 @@ func (c *cli) check() *cobra.Command {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
-		if err := c.print(a, answerRows(a)...); err != nil || a.GetAllowed() {
+		if err := c.print(a, answerRows(r, a)...); err != nil || a.GetAllowed() {
 			return err
 		}
 		return exitError{code: denied}
@@ -81,7 +81,7 @@ func (c *cli) explain() *cobra.Command {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
-		rows := append(answerRows(a), []string{fmt.Sprintf("by revision %d of the policies", a.GetRevision())})
+		rows := append(answerRows(r, a), []string{fmt.Sprintf("by revision %d of the policies", a.GetRevision())})
 		if slices.ContainsFunc(args, isHash) { // which does not say whom it stands for
 			rows = append(rows, []string{"for " + subjectCell(attributePairs(name.GetAttributes()))})
 		}
@@ -104,13 +104,13 @@ func costFlags(cmd *cobra.Command, r *weirv1.CheckRequest) {
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs by unit, for example tokens=2000")
 }
 
-func answerRows(a *weirv1.CheckResponse) [][]string {
+func answerRows(r *weirv1.CheckRequest, a *weirv1.CheckResponse) [][]string {
 	rows := [][]string{{verdict(a.GetAllowed(), a.GetRetryAfterMs())}}
 	if ms := a.GetWaitMs(); ms > 0 {
 		rows[0][0] += fmt.Sprintf(" after %s in line", time.Duration(ms)*time.Millisecond)
 	}
 	if b := a.GetBlocked(); b != nil {
-		rows = append(rows, []string{describeBlock(b)})
+		rows = append(rows, []string{describeBlock(r, b)})
 	} else if len(a.GetDecisions()) == 0 {
 		rows = append(rows, []string{"no policy matches these attributes"})
 	}
@@ -120,7 +120,7 @@ func answerRows(a *weirv1.CheckResponse) [][]string {
 	return rows
 }
 
-func describeBlock(b *weirv1.Blocked) string {
+func describeBlock(r *weirv1.CheckRequest, b *weirv1.Blocked) string {
 	target, until := b.GetAttribute(), "it is unblocked"
 	if ms := b.GetExpiresAtMs(); ms != 0 {
 		until = when(timestamppb.New(time.UnixMilli(ms)))
@@ -128,8 +128,9 @@ func describeBlock(b *weirv1.Blocked) string {
 	if b.GetValue() == "" {
 		return fmt.Sprintf("%s is blocked until %s", target, until)
 	}
-	target += "=" + quoteValue(b.GetValue())
-	return fmt.Sprintf("%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %[1]s", target, until)
+	name := sentKeyName(r.GetAttributes(), b.GetValue())
+	return fmt.Sprintf("%s=%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %[1]s=%[4]s",
+		target, quoteValue(name), until, quoteValue(b.GetValue()))
 }
 
 // checkAndWait returns a denial, or an admission whose turn has come.

@@ -149,19 +149,23 @@ func (c *cli) showCustomer() *cobra.Command {
 			return c.printDenials(ctx, a.GetCustomer().GetId())
 		}
 		c.printWarnings(a.GetWarnings())
-		rows, err := customerRows(a.GetCustomer())
-		if err != nil {
-			return err
-		}
 		if c.output == "json" {
 			return c.print(a)
 		}
 
+		rows, err := customerRows(a.GetCustomer())
+		if err != nil {
+			return err
+		}
+		keys, err := c.keyRows(ctx, a)
+		if err != nil {
+			return err
+		}
 		used, err := c.currentUsageRows(ctx, a)
 		if err != nil {
 			return err
 		}
-		return c.print(a, slices.Concat(rows, overrideRows(a.GetOverrides()), used, statusRows(a.GetStatus()))...)
+		return c.print(a, slices.Concat(rows, keys, overrideRows(a.GetOverrides()), used, statusRows(a.GetStatus()))...)
 	})
 	cmd.Flags().BoolVar(&denied, "denials", false, "show instead the approximate denials of the last 30 days, by day and policy")
 	key.register(cmd)

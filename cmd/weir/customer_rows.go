@@ -10,6 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
@@ -86,11 +87,34 @@ func customerRows(m *weirv1.Customer) ([][]string, error) {
 			rows = append(rows, []string{"attributes", attributesCell(m)})
 		}
 	}
-	rows = append(rows, termRows(m)...)
+	return append(rows, termRows(m)...), nil
+}
+
+// keyRows lists a customer's keys, and marks those that are blocked.
+func (c *call) keyRows(ctx context.Context, a *weirv1.GetCustomerResponse) (rows [][]string, err error) {
+	m := a.GetCustomer()
+	if len(m.GetKeys()) == 0 {
+		return nil, nil
+	}
+	list, err := c.blocks().ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: map[string]string{directory.CustomerAttribute: m.GetId()}, Limit: paging.Max})
+	if err != nil {
+		return nil, err
+	}
+
+	blocked := map[string]bool{}
+	for _, b := range list.GetBlocks() {
+		if b.GetAttribute() == directory.KeyAttribute {
+			blocked[a.GetUsageKeys()[b.GetValue()]] = true
+		}
+	}
+
 	for _, k := range m.GetKeys() {
 		text := k.GetDigest()
 		if k.GetEnds() != nil {
 			text += " until " + when(k.GetEnds())
+		}
+		if blocked[k.GetDigest()] {
+			text += " (blocked)"
 		}
 		rows = append(rows, []string{"key", text})
 	}

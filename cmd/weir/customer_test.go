@@ -61,6 +61,7 @@ func startDirectory(tb testing.TB, rows control.Rows, bounds serve.Bounds) *dire
 	today := denial.Key{Customer: "acme", Day: denial.DayOf(time.Now()), Cause: denial.Cause{Reason: denial.Limit, Policy: "pro"}}
 	require.NoError(tb, history.Store.Add(tb.Context(), []denial.Count{{Key: today, Denied: 7}}))
 	mux.Handle(weirv1connect.NewCustomerServiceHandler(services.Customers{Store: c.Customers}, bounds.Options()))
+	mux.Handle(weirv1connect.NewBlockServiceHandler(services.Blocks{Editor: c.Blocks}, bounds.Options()))
 	mux.Handle(weirv1connect.NewDenialServiceHandler(services.Denials{History: history}, bounds.Options()))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: c.Names}, bounds.Options()))
 	mux.Handle(weirv1connect.NewUsageServiceHandler(services.Usage{Ledger: c.Ledger, Plans: c.Plans, Names: c.Names, Customers: c.Customers, Held: c.Held}, bounds.Options()))

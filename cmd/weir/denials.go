@@ -43,7 +43,7 @@ func (c *cli) denials() *cobra.Command {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
-		return c.print(a, denialTable{zone: span.zone, byMinute: r.GetByMinute()}.rows(a)...)
+		return c.printWithKeyNames(ctx, a, denialTable{zone: span.zone, byMinute: r.GetByMinute()}.rows(a)...)
 	})
 	cmd.Long = cmd.Short + `.
 

@@ -152,7 +152,7 @@ func TestEveryPrintedIdentifierNamesItsCustomer(t *testing.T) {
 			}
 			if policy != "by-user" {
 				listed := strings.Fields(term.ok(0, "block "+id))[1]
-				term.await(1, "explain "+c.name, regexp.QuoteMeta(listed)+" is blocked")
+				term.await(1, "explain "+c.name, "(?m)^"+regexp.QuoteMeta(listed)+" is blocked|weir unblock "+regexp.QuoteMeta(listed))
 				term.ok(0, "unblock "+listed)
 				term.await(1, "explain "+c.name, "^allowed")
 			}

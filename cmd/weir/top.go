@@ -63,7 +63,7 @@ func (c *call) topOfCluster(ctx context.Context, seconds int32) error {
 	if c.output == "text" {
 		rows = append(rows, c.nearestQuotaRows(ctx)...)
 	}
-	return c.print(a, rows...)
+	return c.printWithKeyNames(ctx, a, rows...)
 }
 
 func subjectRows(subjects []*weirv1.HotSubject) [][]string {

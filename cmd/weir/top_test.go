@@ -79,7 +79,7 @@ func TestTopCountsForTheNearestTimeThatItCan(t *testing.T) {
 	for asked, counted := range map[string]string{"60": "10", "0": "1"} {
 		var out, warnings strings.Builder
 		require.Zero(t, newCLI(nil, &out, &warnings).run(t.Context(), []string{"top", "--seconds", asked, "--server", node.URL}), warnings.String())
-		assert.Regexp(t, `\nseconds +`+counted+` `, out.String())
+		assert.Regexp(t, `\nseconds +- +`+counted+` `, out.String())
 		assert.Contains(t, warnings.String(), "counting for "+counted+" s instead of "+asked)
 	}
 }
