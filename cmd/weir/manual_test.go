@@ -27,11 +27,18 @@ func TestManual(t *testing.T) {
 	}
 	bin := guide.Build(t, "cmd/weir")                                                        // the README's command finds it up to date, and links nothing
 	commands := strings.Split(guide.Read(t, "../../README.md").Blocks(t, "sh")[0], "\n")[1:] // after git clone
-	install, makeDev, makeTest := commands[0], commands[1], commands[2]
+	install := commands[0]
+	extendPath := commands[1]
+	makeTest := commands[2]
+	makeDev := commands[3]
 	inCheckout(t, install, "GOBIN="+bin, "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false -ldflags=-s")
 
 	t.Run("README", func(t *testing.T) {
 		t.Parallel()
+		path := inCheckout(t, extendPath+"\necho $PATH")
+		installed := inCheckout(t, "dirname $(go list -f '{{.Target}}' ./cmd/weir)", "GOBIN=")
+		require.True(t, strings.HasSuffix(path, ":"+installed), "the PATH %s lacks %s", path, installed)
+
 		// Make only prints its recipes: one would run this test again, and one would write to the checkout.
 		require.Contains(t, inCheckout(t, makeTest, "MAKEFLAGS=n"), "scripts/test.sh")
 		_, recipe, found := strings.Cut(inCheckout(t, makeDev, "MAKEFLAGS=n --no-print-directory"), "./bin/")
