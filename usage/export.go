@@ -32,6 +32,10 @@ type ExportRequest struct {
 	Daily bool
 	// Names, if set, returns the column name for each of some entries. It is for Weir's own use.
 	Names func(context.Context, []Entry) ([]string, error) `json:"-"`
+	// Review adds the column toReview to a CSV file. It is for Weir's own use.
+	Review bool `json:"-"`
+	// OnReview, if set, is called once for each exported entry that is to review. It is for Weir's own use.
+	OnReview func() `json:"-"`
 }
 
 // DailySummary is one day of an entry, as exports show it.
@@ -60,6 +64,9 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	}
 	if r.Format != CSV && r.Format != JSON {
 		return nil, fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, r.Format)
+	}
+	if r.Review && r.Daily {
+		return nil, fmt.Errorf("%w: review: marks whole periods, so it cannot be combined with daily; leave one of them out", quota.ErrInvalid)
 	}
 	doubts, err := l.gaps.FindDoubts(ctx, r.Filter.selection())
 	if err != nil {
@@ -92,9 +99,12 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 
 		for i, e := range entries {
 			doubts.Check(e.Account)
-			rows, err := e.rows(r.Daily, now, bills[i], reading, names[i])
+			rows, err := e.rows(r, now, bills[i], reading, names[i])
 			if err != nil {
 				return err
+			}
+			if r.OnReview != nil && len(rows) > 0 && bills[i].ToReview() {
+				r.OnReview()
 			}
 			for _, row := range rows {
 				if err := file.write(row); err != nil {
@@ -122,15 +132,18 @@ func (f Filter) withBridge() (filters []Filter) {
 	return filters
 }
 
-// billsOf finds the marks and causes of a review only for the format that prints them.
+// billsOf finds the marks and causes of a review only for a request that needs them.
 func (r ExportRequest) billsOf(ctx context.Context, reading *bill.Reading, entries []Entry) ([]*bill.Verdict, error) {
+	needsCauses := r.Format == JSON && !r.Daily
+	needsMarks := needsCauses || r.Review || r.OnReview != nil
+
 	bills, err := reading.Add(ctx, rowsOf(entries))
-	if err != nil || r.Format != JSON || r.Daily {
+	if err != nil || !needsMarks {
 		return bills, err
 	}
 
-	if err := reading.Mark(ctx, bills); err != nil {
-		return nil, err
+	if err := reading.Mark(ctx, bills); err != nil || !needsCauses {
+		return bills, err
 	}
 	return bills, reading.Explain(ctx, bills)
 }
@@ -170,6 +183,9 @@ type periodRow struct {
 	ToReview    bool         `json:"toReview"`
 	ReviewCause string       `json:"reviewCause,omitempty"`
 	nameColumn
+
+	// hasReviewCell says that ToReview is a column in CSV too.
+	hasReviewCell bool
 }
 
 // plannedCell is written like Included.
@@ -185,14 +201,14 @@ type dayRow struct {
 // row is a periodRow or a dayRow.
 type row interface{ cells() []string }
 
-func (e Entry) rows(daily bool, now time.Time, billed *bill.Verdict, reading *bill.Reading, name nameColumn) (rows []row, err error) {
+func (e Entry) rows(r ExportRequest, now time.Time, billed *bill.Verdict, reading *bill.Reading, name nameColumn) (rows []row, err error) {
 	if e.onlyDenied() {
 		return nil, nil
 	}
 	s := e.summary(billed.Row, now)
-	if !daily {
+	if !r.Daily {
 		source, err := reading.Source(billed.Row)
-		return []row{periodRow{s, source, (*plannedCell)(billed.Planned), billed.ToReview(), billed.Cause, name}}, err
+		return []row{periodRow{s, source, (*plannedCell)(billed.Planned), billed.ToReview(), billed.Cause, name, r.Review}}, err
 	}
 	for _, d := range e.Daily() {
 		day := DailySummary{Meter: s.Meter, Customer: s.Customer, Period: s.Period, Unit: s.Unit, DailyUsage: d, Final: s.Final}
@@ -241,6 +257,9 @@ func newCSVWriter(w io.Writer, r ExportRequest) csvWriter {
 	if r.Daily {
 		header = []string{"meter", "customer", "period", "day", "unit", "used", "final"}
 	}
+	if r.Review {
+		header = append(header, "toReview")
+	}
 	if r.Names != nil {
 		header = append(header, "name")
 	}
@@ -261,11 +280,16 @@ func (s periodRow) cells() []string {
 	if !s.End.IsZero() {
 		start, end = s.Start.Format(time.RFC3339), s.End.Format(time.RFC3339)
 	}
-	return s.after([]string{
+
+	cells := []string{
 		spreadsheet.Escape(s.Meter), spreadsheet.Key(s.Customer), s.Period, start, end, spreadsheet.Escape(s.Policy), spreadsheet.Escape(s.Unit),
 		numberCell(&s.Used), numberCell(s.Limit), numberCell(&s.Granted), numberCell(&s.Waived), numberCell(&s.Overage),
 		strconv.FormatBool(s.Final), numberCell(s.Included), spreadsheet.Escape(s.IncludedBy),
-	})
+	}
+	if s.hasReviewCell {
+		cells = append(cells, strconv.FormatBool(s.ToReview))
+	}
+	return s.after(cells)
 }
 
 func (d dayRow) cells() []string {

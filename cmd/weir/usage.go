@@ -168,7 +168,9 @@ func (c *cli) usageTop() *cobra.Command {
 
 const exportHelp = `Write usage for billing to standard output.
 
-Invoice only from an export that exits with 0 and has no warning; see docs/billing.md.
+Invoice only rows that need no review, from an export that exits with 0 and has no warning.
+A row can need a review without a warning. A terminal shows how many do, and --review marks
+them in CSV; see docs/billing.md.
 
 Rows are sorted by period, meter and customer. Each appears once, but rows that are not final
 can change while the export runs. start and end are in UTC. includedBy names the policy, override
@@ -200,6 +202,7 @@ func (c *cli) usageExport() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.started = true
 			r.Meter = strings.Join(args, "")
+			r.CountToReview = c.errIsTerminal // scripts take any text there for a warning
 			if !from.IsZero() {
 				r.EndsFrom = timestamppb.New(from)
 			}
@@ -215,6 +218,7 @@ func (c *cli) usageExport() *cobra.Command {
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
 	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
+	f.BoolVar(&r.Review, "review", false, "add the column toReview to CSV, which is true for a bill that needs a review")
 	f.StringVar(&r.Period, "period", "", "export only this period and its bridge, for example month:2026-12")
 	f.StringVar(&untilFile, "complete-until-file", "", "write the time up to which the export is complete to this file; a terminal shows it anyway")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
@@ -228,7 +232,7 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, un
 	}
 	defer c.http.CloseIdleConnections()
 	client := c.usageClient()
-	if r.GetNames() { // in JSON, an older coordinator refuses the field instead of ignoring it
+	if r.GetNames() || r.GetReview() { // in JSON, an older coordinator refuses the field instead of ignoring it
 		client = weirv1connect.NewUsageServiceClient(c.http, c.server, wire.WithJSON())
 	}
 	stream, err := client.ExportUsage(ctx, r)
@@ -245,6 +249,7 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, un
 			return err
 		}
 		c.printWarnings(stream.Msg().GetWarnings())
+		c.noteRowsToReview(r, stream.Msg().GetRowsToReview())
 	}
 	if err := stream.Err(); err != nil {
 		return err
@@ -259,6 +264,16 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, un
 		return fmt.Errorf("--complete-until-file: %w", err)
 	}
 	return nil
+}
+
+func (c *call) noteRowsToReview(r *weirv1.ExportUsageRequest, rows int64) {
+	if rows == 0 {
+		return
+	}
+
+	fmt.Fprintf(c.err, "note: bills in this export that need a review: %d. Do not invoice them yet.\n", rows)
+	fmt.Fprintf(c.err, "To mark them in CSV, add --review. To see why, run:\n  weir usage include %s --period %s --dry-run\n",
+		cmp.Or(r.GetMeter(), "METER"), cmp.Or(r.GetPeriod(), "PERIOD"))
 }
 
 func usagePageFlags(cmd *cobra.Command, size *int32, token *string) {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -25,6 +27,29 @@ func (silentRegion) Regions() []string { return []string{"a"} }
 
 func (silentRegion) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
 	return quota.Record{}, quota.ErrUnavailable
+}
+
+func TestADownloadWithABillToReviewSaysSo(t *testing.T) {
+	c := newConsole(t, &steadyNode{})
+	policies, err := quota.Parse([]byte(`- { id: calls, key: customer, algorithm: quota, period: lifetime, limit: 1000, soft: true, onStoreFailure: local }`))
+	require.NoError(t, err)
+	_, err = c.Policies.Store.Apply(t.Context(), policystore.Change{Policies: policies})
+	require.NoError(t, err)
+
+	acme := map[string]string{"customer": "acme"}
+	limit, _ := quota.NewIndex(quota.Set{Policies: policies}, nil).Limit("calls", acme)
+	_, err = c.Usage.Ledger.ReportUsage(t.Context(), []quota.Usage{{
+		Account: limit.Account(acme, time.Now()),
+		Record:  quota.Record{Writers: map[string]quota.Counts{"eu@1": {Spent: 1234}}, Included: &quota.Amount{Limit: 5000}},
+	}})
+	require.NoError(t, err)
+
+	warned := get(t, c, "usage.csv")
+	assert.Contains(t, warned.Body.String(), "Bills in this file that need a review: 1")
+	assert.Empty(t, warned.Header().Get("Content-Disposition"))
+
+	assert.Regexp(t, `,includedBy\r?\ncalls,acme,`, get(t, c, "usage.csv?anyway=true").Body.String())
+	assert.Regexp(t, `,toReview\r?\ncalls,acme,.*,true\r?\n$`, get(t, c, "usage.csv?review=on").Body.String())
 }
 
 func TestAnIncompleteDownloadNeverLooksComplete(t *testing.T) {

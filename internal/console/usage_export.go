@@ -16,16 +16,21 @@ import (
 
 // usageForm selects the rows of a usage download.
 type usageForm struct {
-	Meters        []string
-	Meter, Period string
-	Customer      []string
-	Daily, Names  bool
-	Problem       string
+	Meters               []string
+	Meter, Period        string
+	Customer             []string
+	Daily, Names, Review bool
+	Problem              string
+	// ToReview counts the selected bills that need a decision.
+	ToReview int64
 	// Warnings say why usage may be missing.
 	Warnings []string
 	// CompleteUntil is empty if it is not known.
 	CompleteUntil string
 }
+
+// InDoubt reports whether the user has to confirm the download.
+func (f usageForm) InDoubt() bool { return len(f.Warnings) > 0 || f.ToReview > 0 }
 
 // usageExportPage offers usage as a CSV file.
 type usageExportPage struct {
@@ -45,6 +50,7 @@ func (pg *usageExportPage) newForm(ctx context.Context, r *request) usageForm {
 	}
 	f := usageForm{Meter: r.Form.Get("meter"), Period: strings.TrimSpace(r.Form.Get("period")), Customer: r.Form["customer"], Daily: r.Form.Has("daily")}
 	f.Names = r.Form.Has("names")
+	f.Review = r.Form.Has("review")
 	if f.Meter != "" { // usage outlives its policies
 		meters[f.Meter] = true
 	}
@@ -67,11 +73,15 @@ func (pg *usageExportPage) show(ctx context.Context, w http.ResponseWriter, r *r
 // download reads the rows twice: an export's warnings are known only at its end, and a file has no place for them.
 func (pg *usageExportPage) download(ctx context.Context, w http.ResponseWriter, r *request) error {
 	f := pg.newForm(ctx, r)
-	export := usage.ExportRequest{Filter: usage.Filter{Meter: f.Meter, Period: f.Period, Customer: f.Customer}, Format: usage.CSV, Daily: f.Daily}
+	export := usage.ExportRequest{Filter: usage.Filter{Meter: f.Meter, Period: f.Period, Customer: f.Customer}, Format: usage.CSV, Daily: f.Daily, Review: f.Review}
 	err := pg.downloader.send(ctx, w, r, "usage.csv", func(ctx context.Context, file io.Writer) (err error) {
 		if !r.Form.Has("anyway") {
-			f.Warnings, err = pg.ledger.ExportFile(ctx, io.Discard, export)
-			if err != nil || len(f.Warnings) > 0 {
+			trial := export
+			if !f.Review { // otherwise the file marks them
+				trial.OnReview = func() { f.ToReview++ }
+			}
+			f.Warnings, err = pg.ledger.ExportFile(ctx, io.Discard, trial)
+			if err != nil || f.InDoubt() {
 				return err
 			}
 		}
@@ -81,7 +91,7 @@ func (pg *usageExportPage) download(ctx context.Context, w http.ResponseWriter, 
 		_, err = pg.ledger.ExportFile(ctx, file, export)
 		return err
 	})
-	if err != nil || len(f.Warnings) > 0 {
+	if err != nil || f.InDoubt() {
 		var status int
 		status, f.Problem = explain(err)
 		pg.render(w, r, status, f)

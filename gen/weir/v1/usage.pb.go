@@ -623,7 +623,11 @@ type ExportUsageRequest struct {
 	// Daily exports one row per customer, period and day.
 	Daily bool `protobuf:"varint,6,opt,name=daily,proto3" json:"daily,omitempty"`
 	// Names adds the column name, with each customer's name in the directory.
-	Names         bool `protobuf:"varint,7,opt,name=names,proto3" json:"names,omitempty"`
+	Names bool `protobuf:"varint,7,opt,name=names,proto3" json:"names,omitempty"`
+	// Review adds the column toReview to a CSV file. It cannot be combined with daily.
+	Review bool `protobuf:"varint,8,opt,name=review,proto3" json:"review,omitempty"`
+	// Count to review asks for rows_to_review in the last message.
+	CountToReview bool `protobuf:"varint,9,opt,name=count_to_review,json=countToReview,proto3" json:"count_to_review,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -707,6 +711,20 @@ func (x *ExportUsageRequest) GetNames() bool {
 	return false
 }
 
+func (x *ExportUsageRequest) GetReview() bool {
+	if x != nil {
+		return x.Review
+	}
+	return false
+}
+
+func (x *ExportUsageRequest) GetCountToReview() bool {
+	if x != nil {
+		return x.CountToReview
+	}
+	return false
+}
+
 // ExportUsageResponse is the next part of the file.
 type ExportUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -716,6 +734,8 @@ type ExportUsageResponse struct {
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The file has the usage of all checks before this time. Only the last message has it, and only if such a time is known.
 	CompleteUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
+	// Rows to review counts the exported bills that need an admin's decision. Only the last message has it, and only on request.
+	RowsToReview  int64 `protobuf:"varint,4,opt,name=rows_to_review,json=rowsToReview,proto3" json:"rows_to_review,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +789,13 @@ func (x *ExportUsageResponse) GetCompleteUntil() *timestamppb.Timestamp {
 		return x.CompleteUntil
 	}
 	return nil
+}
+
+func (x *ExportUsageResponse) GetRowsToReview() int64 {
+	if x != nil {
+		return x.RowsToReview
+	}
+	return 0
 }
 
 // GrantRequest is a top-up.
@@ -2018,7 +2045,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x11ListUsageResponse\x12-\n" +
 	"\aentries\x18\x01 \x03(\v2\x13.weir.v1.UsageEntryR\aentries\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfc\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbc\x02\n" +
 	"\x12ExportUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06period\x18\x02 \x01(\tR\x06period\x127\n" +
@@ -2027,11 +2054,14 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"endsBefore\x12\x16\n" +
 	"\x06format\x18\x05 \x01(\tR\x06format\x12\x14\n" +
 	"\x05daily\x18\x06 \x01(\bR\x05daily\x12\x14\n" +
-	"\x05names\x18\a \x01(\bR\x05names\"\x88\x01\n" +
+	"\x05names\x18\a \x01(\bR\x05names\x12\x16\n" +
+	"\x06review\x18\b \x01(\bR\x06review\x12&\n" +
+	"\x0fcount_to_review\x18\t \x01(\bR\rcountToReview\"\xae\x01\n" +
 	"\x13ExportUsageResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12A\n" +
-	"\x0ecomplete_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteUntil\"\xee\x01\n" +
+	"\x0ecomplete_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteUntil\x12$\n" +
+	"\x0erows_to_review\x18\x04 \x01(\x03R\frowsToReview\"\xee\x01\n" +
 	"\fGrantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12E\n" +

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -31,6 +33,39 @@ func TestARowWhoseCustomerIsNoLineIsCountedAndMarked(t *testing.T) {
 				assert.True(t, r.ToReview)
 				assert.NotEmpty(t, r.ReviewCause)
 			}
+		})
+	}
+}
+
+func TestACSVExportMarksAndCountsTheRowsToReviewOnRequest(t *testing.T) {
+	for story, want := range map[string]int{
+		"A plan of 10,000; 4,000 used; a move to a plan of 1,000":                     1,
+		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": 1,
+		"A plan of 1,000; 4,000 used":                                                 0,
+	} {
+		t.Run(story, func(t *testing.T) {
+			inJanuary(t, func(t *testing.T, c *company) {
+				c.play(story)
+				export := func(r usage.ExportRequest) []string {
+					var file strings.Builder
+					r.Format = usage.CSV
+					warnings, err := c.Ledger.ExportFile(t.Context(), &file, r)
+					require.NoError(t, err)
+					assert.Empty(t, warnings)
+					return strings.Split(strings.TrimSpace(file.String()), "\n")
+				}
+
+				plain := export(usage.ExportRequest{})
+				require.Len(t, plain, 2)
+				assert.Equal(t, []string{plain[0] + ",toReview", fmt.Sprint(plain[1], ",", want == 1)}, export(usage.ExportRequest{Review: true}))
+
+				var counted int
+				assert.Equal(t, plain, export(usage.ExportRequest{OnReview: func() { counted++ }}))
+				assert.Equal(t, want, counted)
+
+				_, err := c.Ledger.ExportFile(t.Context(), io.Discard, usage.ExportRequest{Format: usage.CSV, Review: true, Daily: true})
+				assert.ErrorContains(t, err, "review: marks whole periods")
+			})
 		})
 	}
 }

@@ -114,18 +114,21 @@ func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, st
 		return err
 	}
 	w := bufio.NewWriterSize(exportWriter{stream}, exportChunk)
-	export := usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily()}
+	export := usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily(), Review: r.GetReview()}
+	last := &weirv1.ExportUsageResponse{}
+	if r.GetCountToReview() {
+		export.OnReview = func() { last.RowsToReview++ }
+	}
 	if r.GetNames() {
 		export.Names = u.Customers.NamesOf
 	}
-	warnings, err := u.Ledger.ExportFile(ctx, w, export)
+	last.Warnings, err = u.Ledger.ExportFile(ctx, w, export)
 	if err != nil {
 		return err
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	last := &weirv1.ExportUsageResponse{Warnings: warnings}
 	if !until.IsZero() {
 		last.CompleteUntil = timestamppb.New(until.Truncate(time.Second))
 	}
