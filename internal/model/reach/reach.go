@@ -10,7 +10,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Warnings compares the policies before and after a change. It names attributes, but no values, which may be secret.
+// Warnings compares the policies before and after a change. It names no values but plans, since others may be secret.
 func Warnings(before, after []quota.Policy) (warnings []string) {
 	former := make(map[string]*quota.Policy, len(before))
 	for i := range before {
@@ -29,11 +29,11 @@ func Warnings(before, after []quota.Policy) (warnings []string) {
 			warnings = append(warnings, is.ID+": "+text)
 		}
 		if wasOverflow[is.ID] && !isOverflow[is.ID] {
-			warnings = append(warnings, fmt.Sprintf("%s: is no longer an overflow, so it charges %s from their first request; "+
-				"if that is a mistake, restore the quota that named it", is.ID, everybodyWith(selectors(is))))
+			warnings = append(warnings, fmt.Sprintf("%s: is no longer an overflow, so it charges %s from their first request. "+
+				"If that is a mistake, restore the quota that named it", is.ID, everybodyWith(selectors(is))))
 		}
 	}
-	return slices.Concat(warnings, newDenials(before, after), newMissedOverflows(before, after))
+	return slices.Concat(warnings, newDenials(before, after), newMissedOverflows(before, after), newCaughtPlans(before, after))
 }
 
 func everybodyWith(attributes []string) string {
