@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -74,7 +76,7 @@ func (c *call) printIncluded(a *weirv1.SetIncludedResponse, r *weirv1.SetInclude
 		rows = includedRows(a.GetChanges())
 	}
 	if a.GetRowsToReview() > 0 {
-		rows = append(rows, reviewRows(a.GetToReview())...)
+		rows = slices.Concat(rows, reviewRows(a.GetToReview()), causeRows(a.GetToReview()))
 	}
 
 	note := func(applies bool, format string, args ...any) {
@@ -82,34 +84,35 @@ func (c *call) printIncluded(a *weirv1.SetIncludedResponse, r *weirv1.SetInclude
 			fmt.Fprintf(c.err, format+"\n", args...)
 		}
 	}
-	note(len(rows) == 0, "nothing changes: no selected row includes too much; to set another, name its customer and give --amount")
+	note(len(rows) == 0, "nothing changes: no selected bill needs a correction. To change one anyway, give its customer and --amount.")
 	note(int64(len(a.GetChanges())) < a.GetRows(), "note: these are the first %d of %d changes", len(a.GetChanges()), a.GetRows())
 	note(int64(len(a.GetToReview())) < a.GetRowsToReview(), "note: these are the first %d rows to review", len(a.GetToReview()))
-	note(a.GetRowsToReview() > 0, "rows to review, which stay as they are: %d; for each, give its CUSTOMER with --planned to bill it by its plan or with --keep, or run the top-up that its cause names", a.GetRowsToReview())
+	note(a.GetRowsToReview() > 0, "bills that still need a review: %d. To bill one by its plan, or to keep it as it is, run one of:\n"+
+		"  weir usage include %[2]s CUSTOMER --period %[3]s --planned\n  weir usage include %[2]s CUSTOMER --period %[3]s --keep",
+		a.GetRowsToReview(), r.GetMeter(), cmp.Or(r.GetPeriod(), "PERIOD"))
 	note(r.GetDryRun() && r.GetPeriod() == "", "note: only running periods were read; for one that has ended, add --period")
 	note(r.GetDryRun() && a.GetRows() > 0, "dry run: nothing was changed")
 	return c.print(a, rows...)
 }
 
 func includedRows(changes []*weirv1.IncludedChange) [][]string {
-	rows := [][]string{{"CUSTOMER", "PERIOD", "USED", "INCLUDED", "OVERAGE", ""}}
+	rows := [][]string{{"CUSTOMER", "PERIOD", "USED", "INCLUDED", "OVERAGE"}}
+	var former []*weirv1.UsageEntry
 	for _, change := range changes {
 		was := change.GetBefore()
 		is := change.GetAfter()
 		rows = append(rows, []string{
 			keyCell(is.GetCustomer()), is.GetPeriod(), strconv.FormatInt(is.GetUsed(), 10),
 			unitsOrUnlimited(was.Included) + " -> " + unitsOrUnlimited(is.Included),
-			fmt.Sprintf("%d -> %d", was.GetOverage(), is.GetOverage()), was.GetReviewCause(),
+			fmt.Sprintf("%d -> %d", was.GetOverage(), is.GetOverage()),
 		})
-		if was.GetReviewCause() != "" {
-			rows[0][len(rows[0])-1] = "CAUSE"
-		}
+		former = append(former, was)
 	}
-	return rows
+	return append(rows, causeRows(former)...)
 }
 
 func reviewRows(entries []*weirv1.UsageEntry) [][]string {
-	rows := [][]string{{"TO REVIEW", "PERIOD", "USED", "INCLUDED", "OVERAGE", "PLANNED", "PLANNED OVERAGE", "CAUSE"}}
+	rows := [][]string{{"TO REVIEW", "PERIOD", "USED", "INCLUDED", "OVERAGE", "PLANNED", "PLANNED OVERAGE"}}
 	for _, e := range entries {
 		amount := cmp.Or(e.GetReviewAmount(), e.GetPlanned()) // an older coordinator sends only the second
 		planned := strconv.FormatInt(amount.GetLimit(), 10)
@@ -120,8 +123,23 @@ func reviewRows(entries []*weirv1.UsageEntry) [][]string {
 		rows = append(rows, []string{
 			keyCell(e.GetCustomer()), e.GetPeriod(), strconv.FormatInt(e.GetUsed(), 10),
 			unitsOrUnlimited(e.Included), strconv.FormatInt(e.GetOverage(), 10),
-			planned, strconv.FormatInt(e.GetPlannedOverage(), 10), e.GetReviewCause(),
+			planned, strconv.FormatInt(e.GetPlannedOverage(), 10),
 		})
+	}
+	return rows
+}
+
+// causeRows gives each cause a paragraph.
+func causeRows(entries []*weirv1.UsageEntry) (rows [][]string) {
+	for _, e := range entries {
+		if e.GetReviewCause() == "" {
+			continue
+		}
+
+		rows = append(rows, []string{""}, []string{keyCell(e.GetCustomer()) + ", " + e.GetPeriod() + ":"})
+		for line := range strings.SplitSeq(e.GetReviewCause(), "\n") {
+			rows = append(rows, []string{line})
+		}
 	}
 	return rows
 }

@@ -1,6 +1,7 @@
 package bill
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -13,43 +14,68 @@ import (
 // The oracle of internal/test/lives runs the commands in these texts, and holds them to their
 // promises.
 
-// mistakeWarning is for a row that warns. Invoice jobs look for "the row ... includes too much; ".
-func (v *Verdict) mistakeWarning() string {
-	command := fmt.Sprintf("weir usage include %s --period %s", v.Account.Meter, v.Account.Period)
+// exportWarning is for a row that warns. Released invoice jobs read it: it stays on one line, and
+// keeps "the row ... includes too much; ".
+func (v *Verdict) exportWarning() string {
+	outcome := func(included quota.Amount) string {
+		return fmt.Sprintf("an overage of %d beyond %s included", v.overageBeyond(included), amountText(included))
+	}
 	return fmt.Sprintf("%s; if the larger limit was a mistake, the row %s includes too much; to invoice %s, run %s, or add --keep for %s",
-		v.mistake.cause, rowText(v.Row), v.outcome(v.mistake.meant), command, v.outcome(v.Included()))
+		v.mistake.cause, rowText(v.Row), outcome(v.mistake.meant), periodCommand(v.Row), outcome(v.Included()))
 }
 
-// rollbackWarnings name the other ways in which an undone change has touched a row. A change of
-// prices can look the same, so they offer both outcomes.
+// rollbackWarnings name the ways in which an undone change has touched a row. A change of prices can
+// look the same, so they offer both outcomes.
 func (v *Verdict) rollbackWarnings() (warnings []string) {
-	warn := func(summary, remedy string) {
-		warnings = append(warnings, fmt.Sprintf("%s, so the row %s is to review; %s", summary, rowText(v.Row), remedy))
-	}
-
 	if u := v.endedUnder; u != nil && v.amountInDoubt() && !v.warns() {
-		warn(u.summary, fmt.Sprintf("to invoice %s, run %s, or use --keep instead for %s",
-			v.outcome(v.plan), includeCommand(v.Row, "--planned"), v.outcome(v.Included())))
+		warnings = append(warnings, reviewWarning(v.Row, u.summary, v.plannedAdvice(v.plan), v.keepAdvice()))
 	}
 	if v.uncounted != nil {
-		warn(v.uncountedSummary(), v.uncountedRemedy())
+		warnings = append(warnings, reviewWarning(v.Row, v.uncountedSummary(""), v.uncountedRemedy()))
 	}
 	if c := v.credits; c != nil {
-		warn(c.summary, c.remedy)
+		warnings = append(warnings, reviewWarning(v.Row, c.summary, c.remedy))
+	}
+	if v.warns() {
+		correct := advise("To bill "+v.outcome(v.mistake.meant)+", and correct all such bills of the period", periodCommand(v.Row))
+		warnings = append(warnings, reviewWarning(v.Row, v.mistake.summary, correct, v.keepAdvice()))
 	}
 	return warnings
 }
 
-func (r *Row) outcome(included quota.Amount) string {
-	return fmt.Sprintf("an overage of %d beyond %s included", r.overageBeyond(included), amountText(included))
+// reviewWarning names a row, and continues with the fact and the choices.
+func reviewWarning(r *Row, lines ...string) string {
+	return billText(r) + " needs a review.\n" + strings.Join(lines, "\n")
 }
 
-func (v *Verdict) uncountedSummary() string {
-	return fmt.Sprintf("checks may have been free, or charged to credits or another meter, while %s was missing from this one", v.Planned.Policy)
+// advise puts a command on its own line, below its purpose.
+func advise(purpose, command string) string { return purpose + ", run:\n  " + command }
+
+func (r *Row) plannedAdvice(planned quota.Amount) string {
+	return advise("To bill "+r.outcome(planned), includeCommand(r, "--planned"))
+}
+
+func (r *Row) keepAdvice() string {
+	return advise("To keep "+r.outcome(r.Included()), includeCommand(r, "--keep"))
+}
+
+func (r *Row) outcome(included quota.Amount) string {
+	return fmt.Sprintf("an overage of %d (%s included)", r.overageBeyond(included), amountText(included))
+}
+
+// uncountedSummary takes the times of the change, or "".
+func (v *Verdict) uncountedSummary(times string) string {
+	return fmt.Sprintf("%s did not count on this meter for a time.%s\nRequests of that time may have been free, or charged to credits or another meter.",
+		v.Planned.Policy, times)
 }
 
 func (v *Verdict) uncountedRemedy() string {
-	return "put that right on the invoice or with a top-up, then end the review with " + includeCommand(v.Row, "--keep")
+	return advise("Correct that on the invoice or with a top-up. Then, to end the review", includeCommand(v.Row, "--keep"))
+}
+
+// periodCommand corrects all rows that warn in a row's period.
+func periodCommand(r *Row) string {
+	return fmt.Sprintf("weir usage include %s --period %s", r.Account.Meter, r.Account.Period)
 }
 
 // includeCommand names one row.
@@ -73,6 +99,19 @@ func shellWord(value string) string {
 
 func rowText(r *Row) string {
 	return fmt.Sprintf("%s, %s, %s", r.Account.Meter, spreadsheet.Key(r.Account.Customer), r.Account.Period)
+}
+
+func billText(r *Row) string {
+	return fmt.Sprintf("the bill of %s (%s, %s)", customerName(r), r.Account.Meter, r.Account.Period)
+}
+
+// customerName quotes a value that could otherwise pass for a line of advice.
+func customerName(r *Row) string {
+	name := cmp.Or(strings.Join(r.Account.Customer, ", "), "all callers")
+	if isUnprintable(name) {
+		return strconv.Quote(name)
+	}
+	return name
 }
 
 func amountText(a quota.Amount) string {

@@ -29,6 +29,8 @@ func storiesIn(t *testing.T, path string) (stories [][]string) {
 	return stories
 }
 
+var sentenceEnd = regexp.MustCompile(`[.;] |\n`)
+
 func TestBills(t *testing.T) {
 	for _, story := range storiesIn(t, "testdata/bills.md") {
 		t.Run(story[0], func(t *testing.T) {
@@ -42,6 +44,9 @@ func TestBills(t *testing.T) {
 				assert.Equal(t, c.parse(story[2]), got.Overage, "overage")
 				assert.Equal(t, story[3] == "Yes", got.ToReview, "toReview")
 				assert.Equal(t, got.ToReview, got.ReviewCause != "", "only a row to review has a cause")
+				for _, sentence := range sentenceEnd.Split(got.ReviewCause+"\n"+c.advice, -1) {
+					assert.LessOrEqual(t, len(strings.Fields(sentence)), 25, sentence)
+				}
 				assert.True(t, got.ToReview || len(warnings) == 0, "an unmarked row has the warnings %q", warnings)
 
 				review, err := c.Ledger.Bills().Review(t.Context(), "", "")
@@ -59,15 +64,15 @@ func TestTheManualsExamplesAreTheFirstBills(t *testing.T) {
 
 func TestARowToReviewNamesItsCause(t *testing.T) {
 	for story, cause := range map[string]string{
-		"A plan of 10,000; 4,000 used; a move to a plan of 1,000; the month ends; a move to a plan of 500": `^a check ran under a larger limit than the plan's; ` +
-			`plan changed from "plan-10000" to "plan-1000" at 2000-01-11T02:00:00Z by shop$`,
-		"A plan of 1,000; an override of 5,000; 4,000 used; the override is removed": `; an override of plan-1000 had the limit 5000 ` +
-			`from 2000-01-11T01:00:00Z by cy until 2000-01-11T03:00:00Z by cy$`,
-		"A plan of 1,000; a new limit of 10,000; 4,000 used; a rollback": `taken back; plan-1000 had the limit 10000 ` +
-			`from 2000-01-11T01:00:00Z in revision 2 by ann until 2000-01-11T03:00:00Z in revision 3 by bob$`,
-		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": `^the period ended under .* had the limit 500 from .* by ann until .* by bob$`,
-		"A plan of 5,000; 1,000 used; `--amount 2000`; 2,000 used":                    `^weir usage include set 2000 in place of 5000 at 2000-01-11T02:00:00Z by di, and later usage`,
-		"A plan of 10,000 with credits; a new limit of 1,000; 3,000 used; a rollback": `^checks took 3000 credits .* by ann .* run weir grant credits customer=acme --amount 3000 --id \S+$`,
+		"A plan of 10,000; 4,000 used; a move to a plan of 1,000; the month ends; a move to a plan of 500": `^acme was on plan "plan-10000" until 11 January 02:00 UTC, ` +
+			`and was then moved to "plan-1000" by shop\.\nChoose which allowance to bill\.$`,
+		"A plan of 1,000; an override of 5,000; 4,000 used; the override is removed": `^An override of plan-1000 had the limit 5000\. That lasted ` +
+			`from 11 January 01:00 UTC by cy until 11 January 03:00 UTC by cy\.\n`,
+		"A plan of 1,000; a new limit of 10,000; 4,000 used; a rollback": `still uses the higher limit\.\nplan-1000 had the limit 10000\. That lasted ` +
+			`from 11 January 01:00 UTC in revision 2 by ann until 11 January 03:00 UTC in revision 3 by bob\.\n`,
+		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": `^The period ended while .*\n.* had the limit 500\. That lasted from .* by ann until .* by bob\.\n`,
+		"A plan of 5,000; 1,000 used; `--amount 2000`; 2,000 used":                    `^The allowance was changed from 5000 to 2000 on 11 January 02:00 UTC by di\.\nUsage since`,
+		"A plan of 10,000 with credits; a new limit of 1,000; 3,000 used; a rollback": `(?s)^While plan-10000's limit was 1000, acme spent 3000 credits\..* by ann .*\n  weir grant credits customer=acme --amount 3000 --id \S+$`,
 	} {
 		t.Run(story, func(t *testing.T) {
 			inJanuary(t, func(t *testing.T, c *company) {
@@ -82,15 +87,20 @@ func TestARowToReviewNamesItsCause(t *testing.T) {
 // A change of prices looks like the repair of a mistake.
 func TestAdviceOffersBothOutcomes(t *testing.T) {
 	for story, advice := range map[string]string{
-		"A plan of 3,000; a new limit of 6,000; 5,000 used; the month ends; a new limit of 3,000": `if the larger limit was a mistake, ` +
-			`the row calls, acme, month:2000-01 includes too much; to invoice an overage of 2000 beyond 3000 .* --keep for an overage of 0 beyond 6000`,
-		"A plan of 5,000; a new limit of 3,000; 4,000 used; the month ends; a new limit of 8,000": `an overage of 0 beyond 8000 .* ` +
-			`--keep instead for an overage of 1000 beyond 3000`,
-		"A plan of 2,000 with credits; a new limit of 200; 1,000 used; a rollback":             `unless you have already restored them; then use .* --keep, .* before the period's end can be too large; .* --amount 1000`,
-		"A plan of 1,000; 4,000 used; the month ends; a move to a plan of 10,000":              `keeps an overage of 3000 beyond 1000 .* an overage of 0 beyond 10000`,
+		"A plan of 3,000; a new limit of 6,000; 5,000 used; the month ends; a new limit of 3,000": `the bill of acme \(calls, month:2000-01\) needs a review\.\n.*\n` +
+			`To bill an overage of 2000 \(3000 included\).*\n.*\nTo keep an overage of 0 \(6000 included\), run:\n.* --keep`,
+		"A plan of 5,000; a new limit of 3,000; 4,000 used; the month ends; a new limit of 8,000": `To bill an overage of 0 \(8000 included\), run:\n.* --planned\n` +
+			`To keep an overage of 1000 \(3000 included\), run:\n.* --keep`,
+		"A plan of 10,000; 4,000 used; a move to a plan of 1,000": `needs a review\.\nacme has already used 4000, and the new allowance is 1000\. .*\n` +
+			`To bill an overage of 3000 \(1000 included\), run:\n.* --planned\nTo keep an overage of 0 \(10000 included\), run:\n.* --keep$`,
+		"A plan of 10,000; 600 used; a move to a plan of 1,000":                                `^$`,
+		"A plan of 1,000; 4,000 used; a move to a plan of 10,000":                              `^$`,
+		"A plan of 200 with credits; 1,000 used; a move to a plan of 10,000":                   `^acme spent 1000 credits under the former limit\. .* with weir grant\.$`,
+		"A plan of 2,000 with credits; a new limit of 200; 1,000 used; a rollback":             `already returned them.*\n.* --keep\n.* after the period ends.*\n.* --amount 1000`,
+		"A plan of 1,000; 4,000 used; the month ends; a move to a plan of 10,000":              `keeps its overage of 3000, .*\n.* an overage of 0 \(10000 included\)`,
 		"A plan of 1,000; 4,000 used; the month ends; 7 days pass; a move to a plan of 10,000": `^$`,
 		"A plan of 1,000; 400 used; the month ends; a move to a plan of 10,000":                `^$`,
-		"A plan of 3,000; 2,000 used; the meter is mistyped; a rollback":                       `while plan-3000 was missing .* the row calls, acme, month:2000-01 is to review`,
+		"A plan of 3,000; 2,000 used; the meter is mistyped; a rollback":                       `needs a review\.\nplan-3000 did not count on this meter`,
 	} {
 		t.Run(story, func(t *testing.T) {
 			inJanuary(t, func(t *testing.T, c *company) {
@@ -120,7 +130,7 @@ func TestAnExportWarnsOfARaiseThatHasReturned(t *testing.T) {
 func TestNoExportWarnsOfACut(t *testing.T) {
 	inJanuary(t, func(t *testing.T, c *company) {
 		c.play("A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback")
-		assert.Contains(t, c.advice, "the row calls, acme, month:2000-01 is to review; to invoice an overage of 0 beyond 5000 included")
+		assert.Contains(t, c.advice, "To bill an overage of 0 (5000 included)")
 
 		_, warnings := c.export()
 		assert.Empty(t, warnings)

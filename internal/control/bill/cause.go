@@ -15,6 +15,8 @@ import (
 // mostChanges bounds those that one cause names.
 const mostChanges = 4
 
+const chooseAllowance = "Choose which allowance to bill."
+
 // Explain gives the rows to review their Cause. No amount depends on it.
 func (g *Reading) Explain(ctx context.Context, verdicts []*Verdict) error {
 	verdicts = slices.DeleteFunc(slices.Clone(verdicts), func(v *Verdict) bool { return !v.ToReview() })
@@ -32,7 +34,7 @@ func (g *Reading) Explain(ctx context.Context, verdicts []*Verdict) error {
 		if err != nil {
 			return err
 		}
-		v.Cause = strings.Join(causes, "; ")
+		v.Cause = strings.Join(causes, "\n")
 	}
 	return nil
 }
@@ -53,21 +55,23 @@ func (g *Reading) owners(ctx context.Context, verdicts []*Verdict) ([]*directory
 func (g *Reading) causes(ctx context.Context, v *Verdict, owner *directory.Customer) (causes []string, err error) {
 	switch set := v.Inclusion; {
 	case v.outgrewInclusion():
-		causes = []string{fmt.Sprintf("weir usage include set %s in place of %s%s, and later usage has made that cost more",
-			amountText(set.Amount), amountText(set.InForce), moment("at", set.At, by(set.By)))}
+		causes = []string{fmt.Sprintf("The allowance was changed from %s to %s%s.\nUsage since then has added to the overage.",
+			amountText(set.InForce), amountText(set.Amount), moment("on", set.At, by(set.By))), chooseAllowance}
 	case v.endedUnder != nil && v.amountInDoubt():
-		causes = []string{v.endedUnder.summary, v.endedUnder.detail}
+		causes = []string{v.endedUnder.summary, v.endedUnder.detail, chooseAllowance}
 	case v.SparedByCheck(), v.amountInDoubt(), v.warns():
 		causes, err = g.changesBehindCheck(ctx, v, owner)
-		summary := "a check ran under a larger limit than the plan's"
+		causes = causes[:min(len(causes), mostChanges)]
 		if v.mistake != nil {
-			summary = v.mistake.cause
+			causes = slices.Insert(causes, 0, v.mistake.summary)
+		} else if len(causes) == 0 {
+			causes = []string{customerName(v.Row) + " had a larger allowance for a part of the period."}
 		}
-		causes = slices.Concat([]string{summary}, causes[:min(len(causes), mostChanges)])
+		causes = append(causes, chooseAllowance)
 	}
 
 	if u := v.uncounted; u != nil {
-		causes = append(causes, v.uncountedSummary()+u.describe(), v.uncountedRemedy())
+		causes = append(causes, v.uncountedSummary(u.describe()), v.uncountedRemedy())
 	}
 	if c := v.credits; c != nil {
 		causes = append(causes, c.summary, c.cut.describe(), c.remedy)
@@ -98,7 +102,7 @@ func (g *Reading) changesBehindCheck(ctx context.Context, v *Verdict, owner *dir
 	for _, o := range byCustomer[customerText(v.Account.Customer)] {
 		onMeter := slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == o.Policy })
 		if isOver(o) && onMeter && o.Amount == v.Included() {
-			changes = append(changes, "an override of "+o.describe())
+			changes = append(changes, "An override of "+o.describe())
 		}
 	}
 
@@ -128,8 +132,8 @@ func (g *Reading) changesOfPlan(ctx context.Context, r *Row, customer string) (c
 
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			if before.Attributes[name] != after.Attributes[name] {
-				changes = append(changes, fmt.Sprintf("%s changed from %q to %q%s",
-					name, before.Attributes[name], after.Attributes[name], moment("at", e.Time, by(e.Actor))))
+				changes = append(changes, fmt.Sprintf("%s was on %s %q%s, and was then moved to %s.", customer, name,
+					before.Attributes[name], moment("until", e.Time, ""), strings.TrimSpace(fmt.Sprintf("%q %s", after.Attributes[name], by(e.Actor)))))
 			}
 		}
 	}
@@ -137,7 +141,7 @@ func (g *Reading) changesOfPlan(ctx context.Context, r *Row, customer string) (c
 }
 
 func (l pastLimit) describe() string {
-	return fmt.Sprintf("%s had the limit %s%s", l.Policy, amountText(l.Amount), l.span.describe())
+	return fmt.Sprintf("%s had the limit %s.%s", l.Policy, amountText(l.Amount), l.span.describe())
 }
 
 // moment returns "" for a time that is not known.
@@ -145,7 +149,7 @@ func moment(preposition string, t time.Time, change string) string {
 	if t.IsZero() {
 		return ""
 	}
-	return strings.TrimSuffix(fmt.Sprintf(" %s %s %s", preposition, t.UTC().Format(time.RFC3339), change), " ")
+	return strings.TrimSuffix(fmt.Sprintf(" %s %s %s", preposition, t.UTC().Format("2 January 15:04 UTC"), change), " ")
 }
 
 // by returns "" for a change that needed no token.

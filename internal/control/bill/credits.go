@@ -85,11 +85,11 @@ func (v *Verdict) takenBy(cut undoneLimit, restored restoration, set quota.Set) 
 
 	switch {
 	case taken.units > 0:
-		taken.summary = fmt.Sprintf("checks took %d credits that %s had room for without a cut that is taken back", taken.units, cut.Policy)
+		taken.summary = fmt.Sprintf("While %s's limit was %s, %s spent %d credits.", cut.Policy, amountText(cut.Amount), customerName(v.Row), taken.units)
 		taken.remedy = creditsRemedy(set, v.Row, taken, restored.nextID)
 	case taken.surplus > 0:
-		taken.summary = fmt.Sprintf("%d restored credits are a gift, since the customer has used their room in %s too", taken.surplus, cut.Policy)
-		taken.remedy = "charge for them yourself if you wish, then end the review with " + includeCommand(v.Row, "--keep")
+		taken.summary = fmt.Sprintf("%s got %d credits back, and then also used that much of %s's allowance.", customerName(v.Row), taken.surplus, cut.Policy)
+		taken.remedy = advise("Charge for those credits yourself if you wish. Then, to end the review", includeCommand(v.Row, "--keep"))
 	default:
 		return nil
 	}
@@ -98,20 +98,23 @@ func (v *Verdict) takenBy(cut undoneLimit, restored restoration, set quota.Set) 
 
 // creditsRemedy allows for a top-up with an admin's own id, which Weir cannot tell from a purchase.
 func creditsRemedy(set quota.Set, r *Row, taken *takenCredits, id string) string {
-	const unless = "unless you have already restored them; then use "
 	keep := includeCommand(r, "--keep")
-
-	advice, possible := topUpAdvice(set, r, taken.cut.Policy, taken.units, id)
+	grant, possible := grantCommand(set, r, taken, id)
 	if !possible {
-		return "no top-up reaches them now, so credit them yourself " + unless + keep
+		return advise("A top-up cannot return them now, so refund them yourself, once. Then, to end the review", keep)
 	}
-	return "give them back, " + unless + keep + ", which gives none back; " + advice
+
+	purpose := "To return them"
+	if !r.Ended(time.Now()) {
+		purpose = "To return them, best after the period ends and the number is final"
+	}
+	return advise("If you have already returned them, or do not want to", keep) + "\n" + advise(purpose, grant)
 }
 
-// topUpAdvice says how to give units back to the overflow quota of a row's plan.
-func topUpAdvice(set quota.Set, r *Row, plan string, units int64, id string) (advice string, possible bool) {
+// grantCommand gives credits back to the overflow quota of a row's plan.
+func grantCommand(set quota.Set, r *Row, taken *takenCredits, id string) (command string, possible bool) {
 	var credits *quota.Policy
-	if p := set.Policy(plan); p != nil {
+	if p := set.Policy(taken.cut.Policy); p != nil {
 		credits = set.Policy(p.Overflow)
 	}
 	sameKey := credits != nil && len(credits.Key) == len(r.Account.Customer)
@@ -119,14 +122,9 @@ func topUpAdvice(set quota.Set, r *Row, plan string, units int64, id string) (ad
 		return "", false
 	}
 
-	command := []string{"weir grant", shellWord(credits.ID)}
+	words := []string{"weir grant", shellWord(credits.ID)}
 	for i, name := range credits.Key {
-		command = append(command, shellWord(name+"="+r.Account.Customer[i]))
+		words = append(words, shellWord(name+"="+r.Account.Customer[i]))
 	}
-
-	advice = fmt.Sprintf("to restore them, run %s --amount %d --id %s", strings.Join(command, " "), units, id)
-	if !r.Ended(time.Now()) {
-		advice = "the customer can use the plan's room too, so a top-up before the period's end can be too large; " + advice
-	}
-	return advice, true
+	return fmt.Sprintf("%s --amount %d --id %s", strings.Join(words, " "), taken.units, id), true
 }

@@ -269,11 +269,11 @@ func (c *company) include(r bill.Correction) {
 	require.NoError(c.t, err)
 }
 
-var advisedInclude = regexp.MustCompile(`run weir usage include calls(?: --customer (\w+))?(?: --period ([\w:-]+))?( --planned)?(?: --amount (\d+))?`)
+var advisedInclude = regexp.MustCompile(`(?m)^  weir usage include calls(?: --customer (\w+))?(?: --period ([\w:-]+))?( --planned)?(?: --amount (\d+))?$`)
 
 func (c *company) followAdvice() {
 	commands := advisedInclude.FindAllStringSubmatch(c.advice, -1)
-	require.Len(c.t, commands, strings.Count(c.advice, "weir usage include"), c.advice)
+	require.Len(c.t, commands, strings.Count(c.advice, "weir usage include")-strings.Count(c.advice, " --keep"), c.advice)
 
 	for _, command := range commands {
 		r := bill.Correction{Customer: strings.Fields(command[1]), Period: command[2], Planned: command[3] != ""}
@@ -286,7 +286,7 @@ func (c *company) followAdvice() {
 
 // restoreCredits makes the top-up that a rollback has advised, which must have this amount.
 func (c *company) restoreCredits(amount int64) {
-	command := regexp.MustCompile(fmt.Sprintf(`run weir grant credits customer=%s --amount %d --id (\S+)`, c.customer, amount))
+	command := regexp.MustCompile(fmt.Sprintf(`(?m)^  weir grant credits customer=%s --amount %d --id (\S+)`, c.customer, amount))
 	require.Regexp(c.t, command, c.advice)
 	c.grant("credits", command.FindStringSubmatch(c.advice)[1], amount)
 }

@@ -18,7 +18,8 @@ const raisedMargin = 30 * time.Second
 
 // mistake says that a check ran, or a period ended, under a limit that was certainly not meant.
 type mistake struct {
-	cause string
+	// cause is for the warnings of exports, which scripts read, and summary for people.
+	cause, summary string
 	// policy is the one that was raised, if any.
 	policy string
 	// meant is what the row should include.
@@ -131,7 +132,7 @@ func (h meterHistory) inEndedPlan(r *Row) (mistake, bool) {
 	}
 
 	cause := fmt.Sprintf("the period ended under a raise of %s that is taken back", raise.Policy)
-	return mistake{cause: cause, policy: raise.Policy, meant: meant, ended: raise.until}, true
+	return mistake{cause: cause, summary: raiseSummary(raise.Policy), policy: raise.Policy, meant: meant, ended: raise.until}, true
 }
 
 // hadMore reports whether the audit log knows of a larger amount that the row's customer had on
@@ -158,7 +159,8 @@ func (m *mistakes) afterRestore(r *Row) (mistake, bool) {
 	}
 
 	cause := fmt.Sprintf("customer %s had a check under a larger plan while a restore had lost their downgrade", raised.Customer)
-	x := mistake{cause: cause, ended: raised.found, logged: quota.Amount{Limit: raised.Plan}}
+	summary := fmt.Sprintf("A restore of the database lost the downgrade of %s, so this bill uses the larger plan.", raised.Customer)
+	x := mistake{cause: cause, summary: summary, ended: raised.found, logged: quota.Amount{Limit: raised.Plan}}
 	if r.Planned == nil { // nothing else tells the plan
 		x.meant = x.logged
 	}
@@ -172,7 +174,11 @@ func (h meterHistory) afterRollback(r *Row) (mistake, bool) {
 	}
 
 	cause := fmt.Sprintf("a check ran under a raise of %s that is taken back", raise.Policy)
-	return mistake{cause: cause, policy: raise.Policy, meant: h.meantIn(r, raise), ended: raise.until}, true
+	return mistake{cause: cause, summary: raiseSummary(raise.Policy), policy: raise.Policy, meant: h.meantIn(r, raise), ended: raise.until}, true
+}
+
+func raiseSummary(policy string) string {
+	return fmt.Sprintf("The limit of %s was raised and then changed back, but this bill still uses the higher limit.", policy)
 }
 
 // meantByLatest returns what a row's latest check would have included without the undone raises.

@@ -81,7 +81,7 @@ func (g *Reading) Add(ctx context.Context, rows []*Row) ([]*Verdict, error) {
 		case slices.ContainsFunc(v.Account.Customer, isUnprintable):
 			g.warnings.unlisted++
 		default:
-			g.warnings.add(v.mistakeWarning())
+			g.warnings.add(v.exportWarning())
 		}
 	}
 	return verdicts, err
@@ -147,19 +147,17 @@ func (g *Reading) nameTouched(ctx context.Context, meter string, since time.Time
 		verdicts, err := g.judge(ctx, rows)
 		for _, v := range verdicts {
 			named.add(v.rollbackWarnings()...)
-			if v.warns() {
-				named.add(v.mistakeWarning())
-			} else if v.mistake != nil && !v.Ended(time.Now()) {
+			if v.mistake != nil && !v.warns() && !v.Ended(time.Now()) {
 				withinPlan++
 			}
 		}
 		return err
 	})
 
-	list := named.list("are to review; see weir usage include --period PERIOD --dry-run")
+	list := named.list("need a review.\n" + advise("To list them", "weir usage include "+meter+" --period PERIOD --dry-run"))
 	if withinPlan > 0 {
-		list = append(list, fmt.Sprintf("meter %s: rows that include too much, but are still within their plan: %d; "+
-			"if the raise was a mistake, run weir usage include %[1]s, so that later overage is billed", meter, withinPlan))
+		list = append(list, fmt.Sprintf("meter %s: bills that still use the higher limit, and have no overage yet: %d.\n", meter, withinPlan)+
+			advise("If the higher limit was a mistake, their later overage would be too low. To correct them", "weir usage include "+meter))
 	}
 	return list, err
 }

@@ -77,7 +77,7 @@ func readsFor(t *testing.T, customers int) map[string]reads {
 			rows, _ := c.export()
 			require.Len(t, rows, 2*customers)
 			for _, r := range rows {
-				assert.Regexp(t, `plan changed from "plan-9000"|took 3000 credits`, r.ReviewCause)
+				assert.Regexp(t, `was on plan "plan-9000"|spent 3000 credits`, r.ReviewCause)
 			}
 		})
 

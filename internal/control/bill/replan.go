@@ -32,8 +32,8 @@ func (b *Book) Replan(ctx context.Context, changes map[string]LostChange, last t
 	r := replanner{Planner: p, changes: changes, last: last}
 	s := Selection{EndsFrom: last.Add(-longestGrace), EndsBefore: time.Now()}
 	err = b.ledger.Walk(ctx, s, func(rows []*Row) error { return r.replan(ctx, rows) })
-	return r.warnings.list("may have a wrong planned amount; " +
-		"before you invoice, compare planned in the JSON export with the plans of the changed customers"), err
+	return r.warnings.list("may have a wrong allowance. " +
+		"Before you invoice, compare planned in the JSON export with the plans of the changed customers"), err
 }
 
 // replanner is one run of Replan.
@@ -95,7 +95,7 @@ func (p *replanner) withChange(ctx context.Context, r *Row, c LostChange) (_ Pla
 }
 
 func (p *replanner) warn(r *Row, customer string, planned Planned) {
-	p.warnings.add(fmt.Sprintf("the row %s keeps its planned amount of %s, but a lost change of customer %s gives %s; "+
-		"if that took effect before the period ended, set the amount with weir usage include --amount",
-		rowText(r), amountText(r.Planned.Amount), customer, amountText(planned.Amount)))
+	fact := fmt.Sprintf("%s keeps its allowance of %s.\nThe restore lost a change of customer %s that gives %s.\n",
+		billText(r), amountText(r.Planned.Amount), customer, amountText(planned.Amount))
+	p.warnings.add(fact + advise("If that change took effect before the period ended", includeCommand(r, "--amount UNITS")))
 }

@@ -28,8 +28,13 @@ func (s span) atEndOf(r *Row) bool {
 	return s.from.Before(r.Account.End) && !s.until.Before(r.Account.End)
 }
 
+// describe returns a sentence to append to another, or "" if no time is known.
 func (s span) describe() string {
-	return moment("from", s.from, s.setBy) + moment("until", s.until, s.endedBy)
+	times := moment("from", s.from, s.setBy) + moment("until", s.until, s.endedBy)
+	if times == "" {
+		return ""
+	}
+	return " That lasted" + times + "."
 }
 
 // wayBack is a pair of equal entries in a history, by position. It undoes those between them.
@@ -179,8 +184,8 @@ func (g *Reading) planRestored(ctx context.Context, rows []*Row) (map[*Row]*undo
 		for r, amount := range amounts {
 			ends[r] = &undoneEnd{
 				meant: amount, since: key.under.restored.from,
-				summary: "the period ended under quotas that are taken back",
-				detail:  fmt.Sprintf("they gave it the limit %s of %s%s", amountText(r.Planned.Amount), r.Planned.Policy, key.under.describe()),
+				summary: "The period ended under quotas that were later changed back.",
+				detail:  fmt.Sprintf("%s set the limit to %s.%s", r.Planned.Policy, amountText(r.Planned.Amount), key.under.describe()),
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package bill
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -24,9 +25,9 @@ func (b *Book) UnreachedOf(ctx context.Context, meter string, customer []string)
 	})
 }
 
-// Unreached follows a change of some customers' plans or overrides. It names the ended periods and
-// the taken credits that stay as they are. An upgrade looks like the repair of a wrong plan, so it
-// marks no row. The change is stored, so an error is a warning too.
+// Unreached follows a change of some customers' plans or overrides. It names the bills that now need
+// a review, and the ended periods and spent credits that stay as they are. An upgrade looks like the
+// repair of a wrong plan, so it marks no row. The change is stored, so an error is a warning too.
 func (b *Book) Unreached(ctx context.Context, find func() ([]*Row, error)) []string {
 	var named warnings
 	rows, err := find()
@@ -34,9 +35,9 @@ func (b *Book) Unreached(ctx context.Context, find func() ([]*Row, error)) []str
 		err = b.nameUnreached(ctx, rows, &named)
 	}
 
-	list := named.list("stay as they are; if the former plans were a mistake, compare them in weir usage export")
+	list := named.list("are affected.\n" + advise("To see all bills", "weir usage export --review"))
 	if err != nil {
-		list = append(list, fmt.Sprintf("cannot tell which bills the former limit has decided: %v; see weir usage show", err))
+		list = append(list, fmt.Sprintf("cannot tell which bills this change affects: %v; see weir usage show", err))
 	}
 	return list
 }
@@ -44,7 +45,7 @@ func (b *Book) Unreached(ctx context.Context, find func() ([]*Row, error)) []str
 func (b *Book) nameUnreached(ctx context.Context, rows []*Row, named *warnings) error {
 	now := time.Now()
 	rows = slices.DeleteFunc(rows, func(r *Row) bool {
-		return r.Ended(now.Add(-invoiceTime)) || (!r.Planned.closed() && r.overflowed() <= 0)
+		return r.Ended(now.Add(-invoiceTime)) || (r.Ended(now) && !r.Planned.closed() && r.overflowed() <= 0)
 	})
 	if len(rows) == 0 || b.directory == nil {
 		return nil
@@ -65,10 +66,18 @@ func (b *Book) nameUnreached(ctx context.Context, rows []*Row, named *warnings) 
 		return err
 	}
 
+	spent := map[string]int64{}
 	for i, r := range rows {
 		amount := offers[i].Planned.Amount
 		named.add(unreachedBill(r, amount)...)
-		named.add(unreachedCredits(limits.index.Set(), r, amount, restored[r])...)
+		named.add(downgradedBill(*r, offers[i].Planned)...)
+		if units := unreachedCredits(r, amount, restored[r]); units > 0 {
+			spent[customerName(r)] += units
+		}
+	}
+
+	for _, customer := range slices.Sorted(maps.Keys(spent)) {
+		named.add(fmt.Sprintf("%s spent %d credits under the former limit. If that limit was a mistake, return them once with weir grant.", customer, spent[customer]))
 	}
 	return nil
 }
@@ -86,23 +95,25 @@ func unreachedBill(r *Row, amount quota.Amount) []string {
 		amount = quota.Amount{Limit: r.Record.Used()}
 	}
 
-	return []string{fmt.Sprintf("the row %s has ended, and keeps %s; if its plan or override was a mistake, then to invoice %s, run %s",
-		rowText(r), r.outcome(r.Included()), r.outcome(amount), includeCommand(r, "--amount "+amountText(amount)))}
+	fact := fmt.Sprintf("%s keeps its overage of %d, since that period has ended.\n", billText(r), r.Overage())
+	return []string{fact + advise("If the former limit was a mistake, then to bill "+r.outcome(amount), includeCommand(r, "--amount "+amountText(amount)))}
 }
 
-// unreachedCredits names those that a new amount would have had room for.
-func unreachedCredits(set quota.Set, r *Row, amount quota.Amount, restored restoration) []string {
-	former := lowest(r.latest())
-	units := r.overflowedWithin(amount) - restored.units
-	if units <= 0 || !former.Less(amount) {
+// downgradedBill names a running row that is to review under its new plan.
+func downgradedBill(r Row, planned Planned) []string {
+	r.Planned = &planned
+	if r.Ended(time.Now()) || !r.SparedByCheck() {
 		return nil
 	}
 
-	advice, possible := topUpAdvice(set, r, former.Policy, units, restored.nextID)
-	if !possible {
-		advice = "no top-up reaches them now, so credit them yourself"
+	fact := fmt.Sprintf("%s has already used %d, and the new allowance is %s. %s", customerName(&r), r.Record.Used(), amountText(planned.Amount), chooseAllowance)
+	return []string{reviewWarning(&r, fact, r.plannedAdvice(r.least()), r.keepAdvice())}
+}
+
+// unreachedCredits counts those that a new amount would have had room for.
+func unreachedCredits(r *Row, amount quota.Amount, restored restoration) int64 {
+	if !lowest(r.latest()).Less(amount) {
+		return 0
 	}
-	return []string{fmt.Sprintf("checks of the row %s took %d credits that the new limit has room for; "+
-		"they stay spent, which is right unless the former plan or override was a mistake; "+
-		"do nothing if you have already restored them; %s", rowText(r), units, advice)}
+	return r.overflowedWithin(amount) - restored.units
 }

@@ -130,7 +130,7 @@ func (g *Reading) compareWithPlan(v *Verdict, restored *undoneEnd) error {
 func (v *Verdict) leaveOutUndone(h meterHistory, end *undoneEnd) {
 	// A limit can go back while other quotas of the meter stay changed.
 	if plan, u := h.withoutUndone(v.Row); u != nil && (end == nil || end.meant == plan) {
-		summary := fmt.Sprintf("the period ended under a limit of %s in %s that is taken back", amountText(u.Amount), u.Policy)
+		summary := fmt.Sprintf("The period ended while %s's limit was %s, which was later changed back.", u.Policy, amountText(u.Amount))
 		end = &undoneEnd{meant: plan, since: u.until, summary: summary, detail: u.describe()}
 	}
 	if end != nil {
@@ -138,7 +138,7 @@ func (v *Verdict) leaveOutUndone(h meterHistory, end *undoneEnd) {
 	}
 
 	if u := h.behindDecision(v.Row); u != nil {
-		summary := fmt.Sprintf("an admin has included the limit of %s in %s that is taken back", amountText(u.Amount), u.Policy)
+		summary := fmt.Sprintf("An admin chose to bill by %s's limit of %s, which was later changed back.", u.Policy, amountText(u.Amount))
 		v.endedUnder = &undoneEnd{meant: v.plan, since: u.until, summary: summary, detail: u.describe()}
 		v.Suggested = v.plan
 	} else if end != nil && !v.decidedSince(end.since) {

@@ -212,7 +212,7 @@ func TestNoAmountDependsOnTheAuditLog(t *testing.T) {
 	_, err := pool.Exec(t.Context(), `DELETE FROM audit`)
 	require.NoError(t, err)
 
-	assert.NotContains(t, c.apply("payg", 1000), "invoice an overage")
+	assert.NotContains(t, c.apply("payg", 1000), "bill an overage")
 	c.include(bill.Correction{})
 	assert.Equal(t, []string{"0 over 5000, planned 5000"}, c.bills())
 }
@@ -321,7 +321,7 @@ func TestATypoThatOutlastsThePeriodIsACertainMistake(t *testing.T) {
 				c.closeAfter(10 * time.Hour)
 
 				const warning = "the period ended under a raise of payg that is taken back"
-				assert.Equal(t, 2, strings.Count(c.apply("payg", 1000), warning))
+				assert.Equal(t, 2, strings.Count(c.apply("payg", 1000), "The limit of payg was raised and then changed back"))
 				_, warnings := c.export()
 				assert.Equal(t, 2, strings.Count(strings.Join(warnings, "\n"), warning))
 

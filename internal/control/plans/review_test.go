@@ -82,9 +82,9 @@ func TestOnlyARaiseThatIsTakenBackIsNamed(t *testing.T) {
 		override int64
 		want     string
 	}{
-		"a typo":                 {plan: "payg", limits: []int64{10_000, 1000}, want: "beyond 1000 "},
-		"a mistyped raise":       {plan: "payg", limits: []int64{20_000, 2000}, want: "beyond 2000 "},
-		"two typos":              {plan: "payg", limits: []int64{10_000, 20_000, 1000}, want: "beyond 1000 "},
+		"a typo":                 {plan: "payg", limits: []int64{10_000, 1000}, want: `\b1000 included`},
+		"a mistyped raise":       {plan: "payg", limits: []int64{20_000, 2000}, want: `\b2000 included`},
+		"two typos":              {plan: "payg", limits: []int64{10_000, 20_000, 1000}, want: `\b1000 included`},
 		"across a period's end":  {plan: "payg", limits: []int64{10_000, 1000}, pause: 20 * day, want: "month:2000-01"},
 		"a cut":                  {plan: "payg", limits: []int64{500}},
 		"a cut that was undone":  {plan: "payg", limits: []int64{100, 1000, 800}},
@@ -111,9 +111,9 @@ func TestOnlyARaiseThatIsTakenBackIsNamed(t *testing.T) {
 				_, warnings := c.export()
 				for _, text := range []string{previewed, applied, fmt.Sprint(warnings)} {
 					if test.want == "" {
-						assert.NotContains(t, text, "too much")
+						assert.NotRegexp(t, "too much|still uses the higher limit", text)
 					} else {
-						assert.Contains(t, text, test.want)
+						assert.Regexp(t, test.want, text)
 					}
 				}
 

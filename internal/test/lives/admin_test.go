@@ -130,7 +130,7 @@ func (l *life) changeOverride(o quota.Override, remove policystore.OverrideKind)
 
 	// No override of a life is a mistake. The table in package bill follows the advice for one.
 	isAdvice := func(w string) bool {
-		return strings.Contains(w, "run weir ") && !strings.Contains(w, "override was a mistake")
+		return advisesChange(w) && !strings.Contains(w, "former limit was a mistake") && !strings.Contains(w, "the new allowance is")
 	}
 	if slices.ContainsFunc(warnings, isAdvice) {
 		l.differs("the oracle cannot follow this advice: %q", warnings)

@@ -21,11 +21,19 @@ import (
 // The rule of advice: a command that Weir recommends gives the bill that it promises.
 
 var (
-	advisedInclude = regexp.MustCompile(`run weir usage include (\w+)(?: --customer (\w+))?(?: --period ([\w:-]+))?( --planned)?(?:,|$)`)
-	advisedTopUp   = regexp.MustCompile(`run weir grant credits customer=(\w+) --amount (\d+) --id (\S+)$`)
+	advisedInclude = regexp.MustCompile(`run:?\s+weir usage include (\w+)(?: --customer (\w+))?(?: --period ([\w:-]+))?( --planned)?(?:,|\n|$)`)
+	advisedTopUp   = regexp.MustCompile(`\n  weir grant credits customer=(\w+) --amount (\d+) --id (\S+)$`)
 	namedRow       = regexp.MustCompile(`the row (\w+), (\w+), ([\w:-]+) `)
-	promisedBill   = regexp.MustCompile(`to invoice an overage of (\d+) beyond (\d+) included`)
+	namedBill      = regexp.MustCompile(`the bill of (\w+) \((\w+), ([\w:-]+)\)`)
+	promisedBill   = regexp.MustCompile(`[Tt]o (?:invoice|bill) an overage of (\d+) (?:beyond |\()(\d+) included`)
+	advisedCommand = regexp.MustCompile(`run:?\s+weir .*`)
+	undoneCause    = regexp.MustCompile(`changed back|'s limit was \d+, \w+ spent`)
 )
+
+// advisesChange reports whether a warning has a command that does more than end a review.
+func advisesChange(warning string) bool {
+	return slices.ContainsFunc(advisedCommand.FindAllString(warning, -1), func(command string) bool { return !strings.HasSuffix(command, " --keep") })
+}
 
 // follow runs the command of each warning. One that the oracle cannot run is a difference.
 func (l *life) follow(warnings []string) {
@@ -35,7 +43,7 @@ func (l *life) follow(warnings []string) {
 			l.correctBills(bill.Correction{Meter: command[1], Customer: strings.Fields(command[2]), Period: command[3], Planned: command[4] != ""})
 		} else if command := advisedTopUp.FindStringSubmatch(warning); command != nil {
 			l.restoreCredits(l.accountIn(warning), command[3], l.number(command[2]))
-		} else if strings.Contains(warning, "run weir ") {
+		} else if advisesChange(warning) {
 			l.differs("the oracle cannot follow this advice: %s", warning)
 		}
 	}
@@ -52,6 +60,9 @@ func (l *life) follow(warnings []string) {
 }
 
 func (l *life) accountIn(warning string) *account {
+	if named := namedBill.FindStringSubmatch(warning); named != nil {
+		return l.oracle.find(accountID{named[2], named[1], named[3]})
+	}
 	row := namedRow.FindStringSubmatch(warning)
 	return l.oracle.find(accountID{row[1], row[2], row[3]})
 }
@@ -127,16 +138,15 @@ func (l *life) rollBackAsAdvised(revision int) {
 	l.must(err)
 	warnings := l.rollBack(revision)
 
-	isRemedy := func(warning string) bool { return strings.Contains(warning, "run weir ") }
 	for _, warning := range warnings {
-		if isRemedy(warning) && !slices.Contains(dry.Warnings, warning) {
+		if advisesChange(warning) && !slices.Contains(dry.Warnings, warning) {
 			l.differs("the rollback advises %q, but its dry run %q", warning, dry.Warnings)
 		}
 	}
 
 	l.follow(warnings)
 	for _, e := range l.rows {
-		if e.ToReview && strings.Contains(e.ReviewCause, "taken back") {
+		if e.ToReview && undoneCause.MatchString(e.ReviewCause) {
 			l.differs("%v is still to review after the advice %q: %s", e.row(), warnings, e.ReviewCause)
 		}
 	}

@@ -169,7 +169,7 @@ func TestAnUnlimitedOverrideWarnsAndIsNamedInTheExport(t *testing.T) {
 		o := override{tenant: "acme", offer: "payg", limit: new(int64(unlimited))}
 		assert.Equal(t, []string{
 			"one admitted check under this override ends the overage of the whole period, even if it is then removed; to add units instead, use weir grant",
-			"this erases an overage of 3000, since the new limit counts for the whole period; to charge for it, add it to the invoice yourself",
+			"this erases an overage of 3000, since the new limit counts for the whole period. To charge for it, add it to the invoice yourself",
 		}, l.setOverride(o))
 		l.checkNow(acme("payg", 1, "us"))
 		time.Sleep(4 * time.Second)

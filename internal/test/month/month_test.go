@@ -121,7 +121,7 @@ func (c *company) mistypeBusiness(who *customer) {
 	require.Equal(t, 2, c.order(who, 2))
 
 	_, warnings = c.weir("policy rollback " + revision)
-	assert.Contains(t, warnings, "the row calls, "+who.id)
+	assert.Contains(t, warnings, "the bill of "+who.id+" (calls, ")
 	c.awaitNode("customer="+who.id, "of 1000000 left")
 	_, warnings = c.weir("usage export calls")
 	remedy := regexp.MustCompile(`usage include calls --period [\w:-]+`).FindString(warnings)

@@ -164,7 +164,8 @@ func (m *closing) playNextDay() {
 	m.awaitBills("--ends-from "+between, map[string]string{"seats": "0 over 20000, planned 1000, to review"})
 
 	listed, _ := m.run("usage include @ --dry-run")
-	assert.Regexp(m.t, `-seats .* 11000 +20000 +0 +1000 +10000 +a check ran under a larger limit`, listed)
+	assert.Regexp(m.t, `-seats .* 11000 +20000 +0 +1000 +10000\n`, listed)
+	assert.Contains(m.t, listed, "Choose which allowance to bill.")
 	m.run("usage include @ @-seats --planned")
 	m.awaitBills("--ends-from "+between, map[string]string{"seats": "10000 over 1000, planned 1000"})
 
