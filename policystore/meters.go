@@ -199,8 +199,8 @@ func (m *meterPlan) awaitUsage(ctx context.Context, meter string) (MeterUsage, e
 }
 
 func mixedUnits(p *quota.Policy, counted string, used MeterUsage) error {
-	return fmt.Errorf("%w: %s.unit: meter %s has counted %s (%s), to which %s cannot be added; "+
-		"keep the unit, or set a new meter and grant the remaining credits there in the new unit",
+	return fmt.Errorf("%w: %s.unit: meter %s has counted %s (%s), to which %s cannot be added. "+
+		"Keep the unit, or set a new meter and grant the remaining credits there in the new unit",
 		quota.ErrInvalid, p.ID, p.MeterName(), unitName(counted), used, unitName(p.Unit))
 }
 

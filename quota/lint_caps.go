@@ -33,8 +33,8 @@ func lintCaps(policies []Policy) (warnings []string) {
 			continue
 		}
 		if capped := cappedBy(hard, index.mayOverlap(hard)); len(capped) > 0 && !accompanied(hard, capped) {
-			warnings = append(warnings, fmt.Sprintf("%s: can match without the soft quota %s; after one such check its own limit counts as included, "+
-				"so that period has no overage; give both the same match, except and onMissingKey", hard.ID, capped[0].ID))
+			warnings = append(warnings, fmt.Sprintf("%s: can match without the soft quota %s. After one such check its own limit counts as included, "+
+				"so that period has no overage. Give both the same match, except and onMissingKey", hard.ID, capped[0].ID))
 		}
 	}
 	return warnings

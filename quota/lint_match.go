@@ -85,7 +85,7 @@ func lintPattern(attribute, pattern string) string {
 	case attribute != routeAttribute && regularExpression.MatchString(pattern):
 		return "is taken literally, not as a regular expression; write * for any text, and a list for alternatives"
 	case attribute == "apiKey" && pattern != "" && pattern != "*" && !isGatewayHash(pattern):
-		return "never matches behind a gateway, which sends the first 16 hex digits of the key's SHA-256; write those, or use weir override set --api-key"
+		return "never matches behind a gateway, which sends the first 16 hex digits of the key's SHA-256. Write those, or use weir override set --api-key"
 	case attribute == knownAttribute && !slices.Contains([]string{"", "true", "*"}, pattern):
 		return `never matches; write "true" for customers of the directory, or "" for strangers`
 	case attribute == routeAttribute:

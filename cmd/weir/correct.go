@@ -135,7 +135,7 @@ func (c *call) printReset(a *weirv1.ResetResponse) error {
 	}
 	c.printWarnings(a.GetWarnings())
 	if len(done) == 0 {
-		return errors.New("nothing was reset: this subject has no rate limit of its own; weir explain shows what matches")
+		return errors.New("nothing was reset: this caller has no rate limit of its own; weir explain shows what matches")
 	}
 	return c.print(a, []string{"reset " + strings.Join(done, ", ")})
 }

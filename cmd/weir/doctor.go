@@ -73,7 +73,9 @@ func findingRows(f *weirv1.Finding) [][]string {
 		{"", "on:  " + strings.Join(f.GetProcesses(), ", ")},
 	}
 	if f.GetRemedy() != "" {
-		rows = append(rows, []string{"", "fix: " + f.GetRemedy()})
+		for line := range strings.SplitSeq("fix: "+strings.ReplaceAll(f.GetRemedy(), "\n", "\n     "), "\n") {
+			rows = append(rows, []string{"", line})
+		}
 	}
 	return rows
 }

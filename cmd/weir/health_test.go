@@ -41,7 +41,7 @@ func TestHealth(t *testing.T) {
 		{listen(http.StatusOK, nil) + " --bind 0.0.0.0", "ready", 0},
 		{listen(http.StatusOK, certificates.ServerConfig(tls.NoClientCert)), "ready", 0},
 		{mutual + " --tls-cert " + cert + " --tls-key " + key, "ready", 0},
-		{mutual, "if it requires client certificates", failed},
+		{mutual, "If it requires client certificates", failed},
 		{listen(http.StatusServiceUnavailable, nil), "not ready: the reason", failed},
 		{listen(http.StatusNotFound, nil), "404 Not Found; set --listen", failed},
 		{"--listen " + testenv.Address(t), "check that the server is running", failed},

@@ -139,7 +139,7 @@ func (c *call) readCharge(ctx context.Context, key *customerKey, args []string) 
 		if !naming.IsIdentifier(attributes[name]) {
 			continue
 		}
-		problem := name + ": a check carries real values, and this is a digest or a Redis key; give the real value (--api-key KEY behind a gateway), or customer=ID"
+		problem := name + ": a check carries real values, and this is a digest or a Redis key. Give the real value (--api-key KEY behind a gateway), or customer=ID"
 		if !slices.Contains(args, name+"="+attributes[name]) {
 			return nil, exitError{misuse, errors.New(problem)}
 		}

@@ -45,7 +45,7 @@ func TestPolicyFill(t *testing.T) {
 		require.NoError(t, err)
 		return done.Warnings
 	}
-	const slow = "daily: subjects keep what the lower limit left them, and need up to 24h to refill; weir policy fill daily fills them at once"
+	const slow = "daily: callers keep what the lower limit left them, and need up to 24h to refill. To refill them at once, run:\n  weir policy fill daily"
 
 	apply("10000", false)
 	assert.Empty(t, apply("1001", true))

@@ -166,7 +166,7 @@ func TestServeJoinsANewDatabaseOnItsFormerRedis(t *testing.T) {
 	assert.NotContains(t, logOf(t, node.Process), "restore adopt")
 
 	_, err = harness.Output(h.Command(t.Context(), "restore", "adopt", former, "--server", server))
-	require.ErrorContains(t, err, "nothing needs to be adopted")
+	require.ErrorContains(t, err, "Nothing needs to be adopted")
 	for range 5 {
 		require.True(t, h.admits(node, 1))
 	}

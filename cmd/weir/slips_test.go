@@ -87,7 +87,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{"policy rollback 5", "", ""},
 		{"policy rollback 6 --dry-run", "", deniesAll},
 
-		{"block ip=203.0.113.0/2", "", "1/4 of all IPv4 addresses; if the prefix length is a mistake, run weir unblock ip=192.0.0.0/2"},
+		{"block ip=203.0.113.0/2", "", "1/4 of all IPv4 addresses. If the prefix length is a mistake, run:\n  weir unblock ip=192.0.0.0/2"},
 		{"unblock ip=192.0.0.0/2", "", ""},
 		{"block ip=2001:db8::/4", "", "1/16 of all IPv6"},
 		{"block ip=203.0.113.7/24 --for 30min", "", ""},
@@ -95,9 +95,9 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{"block user=bot*", "", "taken literally"},
 		{"block user=bot", "", ""},
 
-		{"override set hobby acme -n limit=9/s", "", "hobby does not match this subject"},
+		{"override set hobby acme -n limit=9/s", "", "hobby does not match this caller"},
 		{"override set api-pro acme -n limit=9/s", "", ""},
-		{"override set slow eve 192.0.2.1 -n limit=9/s", "", "slow does not match this subject"},
+		{"override set slow eve 192.0.2.1 -n limit=9/s", "", "slow does not match this caller"},
 		{"override set own bot* -n limit=9/s", "", "taken literally"},
 		{"override set login-account ann -n limit=9,window=5min", "", ""},
 

@@ -281,7 +281,7 @@ func TestFindingMistypedRegion(t *testing.T) {
 	i := newInstallation(t)
 	redis := miniredis.RunT(t)
 	right, wrong := i.startNode("us-east", "n1", redis.Addr(), i.join()), i.startNode("us-esat", "n2", redis.Addr(), i.join())
-	i.awaitFinding(wrong, "redis-shared", "error", "regions us-east and us-esat", "if a --region is mistyped", i.coordinator)
+	i.awaitFinding(wrong, "redis-shared", "error", "regions us-east and us-esat", "If a --region is mistyped", i.coordinator)
 	reason := url.Values{"message": {"a typo"}}
 	assert.Contains(t, i.console().post(http.StatusBadRequest, "regions/remove?name=us-esat", reason), "still has running nodes")
 

@@ -54,7 +54,8 @@ func (c *HealthConfig) Check(ctx context.Context) (state string, err error) {
 	defer cancel()
 	answer, err := askReadiness(ctx, address, certificates.ClientConfig())
 	if err != nil {
-		return "", fmt.Errorf("%w; check that the server is running, and give this command its --listen (--admin-listen for a proxy), and its --tls-cert and --tls-key if it requires client certificates", err)
+		return "", fmt.Errorf("%w; check that the server is running. Give this command its --listen (--admin-listen for a proxy). "+
+			"If it requires client certificates, give its --tls-cert and --tls-key too", err)
 	}
 	defer answer.Body.Close()
 	switch {

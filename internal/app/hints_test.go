@@ -89,7 +89,7 @@ func TestHintsOnStages(t *testing.T) {
 
 	hints := hintsAfterTen(map[string]string{"ip": "203.0.113.7", "weir.stage": "plan"})
 	require.Len(t, hints, 1)
-	assert.Regexp(t, "^10 checks .* charged twice; have the gateway send weir.stage=address", hints[0].GetMessage())
+	assert.Regexp(t, "^10 checks .* charged twice. Have the gateway send weir.stage=address", hints[0].GetMessage())
 	i.awaitText(i.coordinator.url+"/console/policies", "stage: plan")
 
 	hints = hintsAfterTen(map[string]string{"ip": "203.0.113.7", "weir.stage": "address"})

@@ -197,6 +197,7 @@ func TestEachAlgorithmInWordsAndInTheOverrideForm(t *testing.T) {
 		"algorithm: concurrency, limit: 4, lease: 5s, scope: regional":                 "Allows 4 requests at the same time for all callers together, in each region.",
 		"algorithm: quota, limit: 9, period: month, resetDay: 5, timeZone: Asia/Tokyo": "Allows 9 requests per month for all callers together.",
 		"key: [k], algorithm: quota, limit: 9, period: lifetime":                       "Allows 9 requests in total for each k.",
+		"key: [k], algorithm: quota, limit: 0, period: lifetime":                       "Prepaid credits.",
 		"unlimited: true": "Allows everything.",
 	} {
 		policies, err := quota.Parse([]byte("policies: [{id: p, onStoreFailure: open, " + fields + "}]"))

@@ -42,6 +42,8 @@ func allowance(p *quota.Policy) string {
 		return "Allows everything."
 	case size == nil:
 		return "Written by a newer version of Weir; upgrade this coordinator to read it."
+	case *size == 0 && p.Period == quota.PeriodLifetime:
+		return "Prepaid credits."
 	}
 	units := count(*size) + " " + cmp.Or(p.Unit, "requests")
 	if *size == 1 && p.Unit == "" {

@@ -74,6 +74,9 @@ func sentence(text string) string {
 	if first, size := utf8.DecodeRuneInString(text); size > 0 && !strings.HasSuffix(word, ":") {
 		text = string(unicode.ToUpper(first)) + text[size:]
 	}
+	if lastLine := text[strings.LastIndex(text, "\n")+1:]; strings.HasPrefix(lastLine, "  ") { // a command
+		return text
+	}
 	return strings.TrimSuffix(text, ".") + "."
 }
 

@@ -14,9 +14,9 @@ import (
 )
 
 // portProxyRemedy precedes the advice to trust an address, since a node cannot tell who wrote a header.
-const portProxyRemedy = "do not trust the address of a Docker bridge, such as 172.17.0.1, or a TCP balancer: " +
-	"Docker's port proxy and such balancers set no X-Forwarded-For, so clients could choose their address; " +
-	"instead, run the gateway with network_mode: host, or have the balancer keep the clients' addresses"
+const portProxyRemedy = "Do not trust the address of a Docker bridge, such as 172.17.0.1, or a TCP balancer. " +
+	"Docker's port proxy and such balancers set no X-Forwarded-For, so clients could choose their address.\n" +
+	"Instead, run the gateway with network_mode: host, or have the balancer keep the clients' addresses.\n"
 
 // SharedAddresses reports the limits by address that seem to count proxies instead of clients.
 // listed is --trusted-proxies.
@@ -31,11 +31,11 @@ func SharedAddresses(shared func() map[string][]string, index func() *quota.Inde
 
 			var f Findings
 			f.notice("shared-address", fmt.Sprintf("policy %s keeps denying, and nearly all of its checks have %s", id, describeAddresses(addresses, secrets)),
-				"if that is a load balancer or proxy, all its clients share a limit, and a block would deny them all; "+portProxyRemedy+"; "+
-					"trust only a proxy that sets X-Forwarded-For: "+
-					"behind nginx, Caddy, HAProxy or Traefik, "+trustRemedy(listed, addresses, secrets[block.AddressAttribute])+"; "+
-					"Traefik also needs trustForwardHeader; in Envoy, raise xff_num_trusted_hops; "+
-					"in middleware, add it to the trusted proxies; see docs/runbook.md#weirsharedaddress")
+				"if that is a load balancer or proxy, all its clients share a limit, and a block would deny them all.\n"+portProxyRemedy+
+					"Trust only a proxy that sets X-Forwarded-For.\n"+
+					"Behind nginx, Caddy, HAProxy or Traefik, "+trustRemedy(listed, addresses, secrets[block.AddressAttribute])+".\n"+
+					"Traefik also needs trustForwardHeader. In Envoy, raise xff_num_trusted_hops. "+
+					"In middleware, add it to the trusted proxies. See docs/runbook.md#weirsharedaddress")
 			all = append(all, f.concerning(id)...)
 		}
 		return all
@@ -61,7 +61,7 @@ func trustRemedy(listed headers.Proxies, addresses []string, areSecret bool) str
 	caution := ""
 	if len(listed) == 0 {
 		trusted = headers.Private
-		caution = " (if clients use these networks too, narrow it to those of your gateways and balancers)"
+		caution = ". If clients use these networks too, narrow it to those of your gateways and balancers"
 	}
 
 	added := untrusted(trusted, addresses)

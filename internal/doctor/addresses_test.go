@@ -115,7 +115,7 @@ func TestTheRemedyWarnsOfDockersPortProxy(t *testing.T) {
 
 		assert.Equal(t, 5, statuses[http.StatusOK], "invented addresses pass no limit")
 		require.Len(t, findings, 1)
-		assert.Regexp(t, `do not trust the address of a Docker bridge.*network_mode: host.*trust only a proxy that sets X-Forwarded-For.*--trusted-proxies=`,
+		assert.Regexp(t, `(?s)Do not trust the address of a Docker bridge.*network_mode: host.*Trust only a proxy that sets X-Forwarded-For.*--trusted-proxies=`,
 			findings[0].GetRemedy())
 	})
 }

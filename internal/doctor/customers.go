@@ -15,7 +15,7 @@ func Customers(review func(context.Context) ([]customers.Concern, error), outage
 		}
 		concerns, err := review(ctx)
 		if err != nil {
-			f.warn("customers", "the customers cannot be read: "+err.Error(), "run weir customer list --no-limit")
+			f.warn("customers", "the customers cannot be read: "+err.Error(), "to look for customers without a limit yourself, run:\n  weir customer list --no-limit")
 			return f
 		}
 		for _, c := range concerns {

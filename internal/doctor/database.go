@@ -17,7 +17,7 @@ func Database(outage func() error) Check {
 		if known, ok := errors.AsType[*policystore.OutageError](err); ok {
 			f.fail("database", known.Cause, known.Remedy)
 		} else if err != nil {
-			f.fail("database", "the database cannot be read: "+err.Error(), "check PostgreSQL and --postgres, and run weir migrate")
+			f.fail("database", "the database cannot be read: "+err.Error(), "check PostgreSQL and --postgres. If the database is new or was not upgraded, run:\n  weir migrate --postgres URL")
 		} else {
 			f.pass("database", "the database answers and is writable")
 		}
@@ -38,8 +38,9 @@ func Restore(latest func(context.Context) (*policystore.Restore, error)) Check {
 			lost = "changes after " + moment(r.Kept) + " are lost"
 		}
 		f.fail("restore", fmt.Sprintf("the database was restored or failed over (noticed at %s), and %s", moment(r.Detected), lost),
-			"review tokens, since revoked ones work again; weir restore status lists the lost changes of customers, keys and blocks, and weir restore apply repeats them; "+
-				"repeat those of policies, overrides and regions yourself; then run weir restore acknowledge; see docs/guides/back-up-and-restore.md")
+			"review tokens, since revoked ones work again. See docs/guides/back-up-and-restore.md.\n"+
+				"To list the lost changes of customers, keys and blocks, and to repeat them, run:\n  weir restore status\n  weir restore apply\n"+
+				"Repeat those of policies, overrides and regions yourself. Then run:\n  weir restore acknowledge")
 		return f, err
 	})
 }

@@ -17,7 +17,8 @@ func UsageGaps(open func(context.Context) ([]report.Gap, error)) Check {
 		}
 		if len(regions) > 0 {
 			f.warn("usage-gap", "exports may lack quota usage of these regions: "+some(slices.Compact(regions)),
-				"weir usage gaps lists the spans; review each, and run weir usage acknowledge ID; see docs/billing.md")
+				"see docs/billing.md#gaps. To list the times that may lack usage, run:\n  weir usage gaps\n"+
+					"Check the bills of each gap. Then run:\n  weir usage acknowledge ID")
 		}
 		return f, err
 	})

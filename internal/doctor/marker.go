@@ -33,7 +33,7 @@ func Marker(mark func(ctx context.Context, region string) (lua.Marker, error), r
 		}
 		if len(sharers) > 1 {
 			f.fail("redis-shared", fmt.Sprintf("regions %s use the same Redis, so customers get only part of each limit", strings.Join(slices.Sorted(maps.Keys(sharers)), " and ")),
-				"give each region its own Redis with --redis; if a --region is mistyped, correct it and run weir region remove with the wrong name")
+				"give each region its own Redis with --redis.\nIf a --region is mistyped, correct it. Then run:\n  weir region remove WRONG_NAME")
 		}
 		if len(neighbours) > 1 {
 			var groups []string
@@ -58,8 +58,8 @@ func Scripts(store *lua.Store) Check {
 			var f Findings
 			if err != nil {
 				f.fail("redis-scripts", fmt.Sprintf("Redis %s does not run the scripts of %v", addr, err),
-					"give Weir's Redis user the commands and the key pattern ~rl:* that docs/operations.md lists under Redis settings; "+
-						"if it has them, the server does not run scripts as Redis does: see docs/compatibility.md")
+					"give Weir's Redis user the commands and the key pattern ~rl:* that docs/operations.md lists under Redis settings. "+
+						"If it has them, the server does not run scripts as Redis does: see docs/compatibility.md")
 			} else {
 				f.pass("redis-scripts", addr+" runs the scripts of all algorithms")
 			}

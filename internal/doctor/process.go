@@ -69,7 +69,7 @@ func Policies(index func() *quota.Index) Check {
 	return func(context.Context) (f Findings) {
 		x := index()
 		if x == nil {
-			f.fail("policies", "has no policies and is not ready", "run weir policy apply -f FILE, and check that the node reaches a coordinator")
+			f.fail("policies", "has no policies and is not ready", "check that the node reaches a coordinator. If you have applied no policies yet, run:\n  weir policy apply -f FILE")
 			return f
 		}
 		f.pass("policies", fmt.Sprint("enforces revision ", x.Set().Revision))

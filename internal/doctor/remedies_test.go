@@ -24,7 +24,7 @@ func TestARemedyLeavesTheServiceWorking(t *testing.T) {
 		check doctor.Check
 		want  string
 	}{
-		"the default role cannot check":       {doctor.ExpiringTokens(expiring), "weir token create NEW_NAME --role caller,"},
+		"the default role cannot check":       {doctor.ExpiringTokens(expiring), "weir token create NEW_NAME --role caller\n"},
 		"a node needs a source of policies":   {doctor.IgnoredFlags([]string{"--snapshot"}), "replace --policies with --coordinator"},
 		"a certificate needs its key":         {doctor.Certificates("--redis-tls-", expired("cert")), "--redis-tls-key"},
 		"certificates need the old authority": {doctor.Certificates("--tls-", expired("ca")), "only then remove the old authority"},

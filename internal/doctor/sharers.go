@@ -20,9 +20,9 @@ func OtherClusters(clusters extra.Marks, secrets func() []string) Check {
 		case err != nil: // Redis and Scripts report why
 		case found:
 			f.fail("redis-clusters", "nodes with another cluster secret use this Redis, so their checks can count against these customers and be billed to them",
-				"give each cluster its own Redis or database number with --redis, or correct --secret; "+
-					"for a copy of a database, such as staging, first run weir restore fork --server URL against the copy's coordinator, "+
-					"and then restart its nodes without their snapshots on an empty Redis")
+				"give each cluster its own Redis or database number with --redis, or correct --secret.\n"+
+					"If this is a copy of a database, such as staging, run:\n  weir restore fork --server URL_OF_THE_COPY\n"+
+					"Then restart the copy's nodes without their snapshots, on an empty Redis")
 		default:
 			f.pass("redis-clusters", "no other cluster uses this Redis")
 		}
@@ -117,9 +117,9 @@ func sharedCounts(ids []string) (f Findings) {
 	}
 
 	f.warn("redis-policies", "nodes with other policies or another secret use this Redis, and the id or meter of "+some(ids)+
-		"; such policies share their counts, and the lower limit cuts the higher",
-		"give each environment, such as staging, its own Redis or database number with --redis, or its own ids and meters; "+
-			"within one, give all nodes the same --policies and --secret")
+		". Such policies share their counts, so the lower limit applies to both",
+		"give each environment, such as staging, its own Redis or database number with --redis, or its own ids and meters. "+
+			"Within one, give all nodes the same --policies and --secret")
 	return f
 }
 

@@ -24,8 +24,8 @@ func StoppedTraffic(stops func() []history.Stop) Check {
 
 		if len(policies) > 0 {
 			f.notice("traffic-stopped", describePolicyStops(policies),
-				"requests may be passing unlimited and unbilled; check the last deploy of the callers, their token, and weir policy history; "+
-					"delete a policy that is no longer needed")
+				"requests may be passing unlimited and unbilled. Check the last deploy of the callers, their token, and weir policy history. "+
+					"Delete a policy that is no longer needed")
 		}
 		return f
 	}
@@ -33,8 +33,8 @@ func StoppedTraffic(stops func() []history.Stop) Check {
 
 func stoppedRegion(s history.Stop) (f Findings) {
 	f.notice("traffic-stopped", "region "+s.Region+" "+describeStop(s),
-		"requests may be passing unlimited and unbilled; check that its gateways and apps still call Weir, with a valid token and the same attributes; "+
-			"if its traffic was moved on purpose, run weir region drain "+s.Region)
+		"requests may be passing unlimited and unbilled. Check that its gateways and apps still call Weir, with a valid token and the same attributes.\n"+
+			"If its traffic was moved on purpose, run:\n  weir region drain "+s.Region)
 	return f.concerning(s.Region)
 }
 

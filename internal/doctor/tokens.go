@@ -22,8 +22,9 @@ func RefusedTokens(lasting func() map[auth.Refusal]bool) Check {
 
 // refusedToken only guesses that a token without a name belongs to a real caller.
 func refusedToken(r auth.Refusal) (f Findings) {
-	const remedy = "callers that fail open are passing requests unlimited and unbilled; " +
-		"give the gateway or app a token from weir token create NEW_NAME --role caller, or from --static-tokens if the node has no coordinator"
+	const remedy = "callers that fail open are passing requests unlimited and unbilled.\n" +
+		"Give the gateway or app a new token. Without a coordinator, take it from --static-tokens. Otherwise run:\n" +
+		"  weir token create NEW_NAME --role caller"
 	cause := map[auth.Cause]string{
 		auth.MissingToken: "is missing",
 		auth.UnknownToken: "is unknown, or was revoked before the node started",
@@ -62,7 +63,8 @@ func ExpiringTokens(list func(context.Context) ([]policystore.Token, error)) Che
 // expiringToken judges a token by its lifetime, since one that is made for days is meant to end.
 // Automatic renewals often come after two thirds of it.
 func expiringToken(t policystore.Token, all []policystore.Token) (f Findings) {
-	remedy := "run weir token create NEW_NAME --role " + t.Role + ", give the new token to this one's users, and then run weir token revoke OLD_NAME"
+	remedy := "create a new token:\n  weir token create NEW_NAME --role " + t.Role +
+		"\nGive it to the users of the old one. Then run:\n  weir token revoke OLD_NAME"
 	message := fmt.Sprintf("the %s token %q expires at %s", t.Role, t.Name, moment(t.Expires))
 
 	lifetime := t.Expires.Sub(t.Created)

@@ -104,10 +104,10 @@ func (t *Topology) Check(ctx context.Context) (all Findings) {
 			f.fail("region", fmt.Sprintf("gossip does not reach nodes of region %s that report to the database (%s), so each side may admit the whole limit", region, some(apart[region])), joinRemedy)
 		case len(view.Nodes[region]) > 0 || t.list[region] == quota.RegionRemoved:
 		case t.list[region] == quota.RegionDraining:
-			f.warn("region", fmt.Sprintf("region %s is draining and its nodes have stopped", region), "finish its retirement with weir region remove "+region)
+			f.warn("region", fmt.Sprintf("region %s is draining and its nodes have stopped", region), "to finish its retirement, run:\n  weir region remove "+region)
 		default:
 			f.fail("region", fmt.Sprintf("region %s is active, but gossip reaches none of its nodes", region),
-				fmt.Sprintf("start its nodes, or check their --join, cluster secret and gossip ports; if the region is gone or was mistyped, run weir region remove %s", region))
+				fmt.Sprintf("start its nodes, or check their --join, cluster secret and gossip ports.\nIf the region is gone or was mistyped, run:\n  weir region remove %s", region))
 		}
 		all = append(all, f.concerning(region)...)
 	}

@@ -93,8 +93,8 @@ func requireCosts(m *weirv1.RefundRequest) error {
 	case receipt.Shows(m.GetReceipt(), receipt.CostSeveral, receipt.CostZero):
 		return fmt.Errorf("%w: cost: is missing, but the check did not cost 1, and a receipt holds no amount; send the check's cost", quota.ErrInvalid)
 	case len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit):
-		return fmt.Errorf("%w: costs: is missing, but the check had costs by unit, and a receipt holds no amount; "+
-			"send the check's costs, or only its cost to leave the units charged", quota.ErrInvalid)
+		return fmt.Errorf("%w: costs: is missing, but the check had costs by unit, and a receipt holds no amount. "+
+			"Send the check's costs, or only its cost to leave the units charged", quota.ErrInvalid)
 	}
 	return nil
 }
@@ -102,8 +102,8 @@ func requireCosts(m *weirv1.RefundRequest) error {
 // missingCosts warns of what a Refund may have left charged.
 func missingCosts(m *weirv1.RefundRequest) (warnings []string) {
 	if m.Cost == nil && receipt.Shows(m.GetReceipt(), receipt.CostUnknown) {
-		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more; "+
-			"refund the rest under another request id, and always send the check's cost")
+		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more. "+
+			"Refund the rest under another request id, and always send the check's cost")
 	}
 	if len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
 		warnings = append(warnings, "costs: is missing, so the check's costs by unit stay charged; send them to have them returned")
@@ -144,8 +144,8 @@ func (s Limiter) uncounted(a *regional.Adjustment, corrections []*weirv1.Correct
 	warnings := s.unknownUnits(a.Extras)
 	if len(fields) > 0 {
 		s.Limiter.Calls.UnmatchedCorrections.Inc()
-		warnings = append(warnings, strings.Join(fields, ", ")+": no policy counts this for these attributes, so it was not applied; "+
-			"send the check's attributes and its receipt, which outlasts the removal of a key")
+		warnings = append(warnings, strings.Join(fields, ", ")+": no policy counts this for these attributes, so it was not applied. "+
+			"Send the check's attributes and its receipt, which outlasts the removal of a key")
 	}
 	return warnings
 }

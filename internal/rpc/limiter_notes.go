@@ -133,6 +133,8 @@ func quotaAmount(l *quota.Limit, amount string) string {
 	switch {
 	case l.Numbers.Unlimited:
 		return "unlimited usage, which is counted"
+	case l.Policy.Period == quota.PeriodLifetime && l.Numbers.Limit != nil && *l.Numbers.Limit == 0:
+		return "only prepaid credits"
 	case l.Policy.Period == quota.PeriodLifetime:
 		amount += " in total"
 	default:

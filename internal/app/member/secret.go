@@ -29,9 +29,9 @@ func (c *Settings) RequireSecret(p Protection, further ...Address) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: %s: other hosts can connect, and without a cluster secret they could read customers and change usage; "+
-		"give all nodes and coordinators the same --secret-file, or listen on 127.0.0.1; "+
-		"if the cluster already runs without a secret, set --insecure, since adding one splits it", quota.ErrInvalid, strings.Join(exposed, ", "))
+	return fmt.Errorf("%w: %s: other hosts can connect, and without a cluster secret they could read customers and change usage. "+
+		"Give all nodes and coordinators the same --secret-file, or listen on 127.0.0.1. "+
+		"If the cluster already runs without a secret, set --insecure, since adding one splits it", quota.ErrInvalid, strings.Join(exposed, ", "))
 }
 
 // AllowsAnonymousBootstrap reports whether anybody who reaches a coordinator's listener may create the first token.

@@ -18,11 +18,11 @@ func reachWarnings(policies []quota.Policy, attribute, value string) []string {
 	case attribute == block.AddressAttribute:
 		return networkWarnings(value)
 	case strings.ContainsAny(value, "*,"):
-		return []string{"the value is taken literally, not as a pattern or a list; block each value, or match a pattern in a policy that has capacity: 0"}
+		return []string{"the value is taken literally, not as a pattern or a list. Block each value, or match a pattern in a policy that has capacity: 0"}
 	case attribute == directory.CustomerAttribute, attribute == directory.KeyAttribute, slices.ContainsFunc(policies, countsBy):
 		return nil
 	}
-	return []string{fmt.Sprintf("no policy counts by %s, so many clients may have this value, and all are denied; if that is a mistake, weir unblock undoes it", attribute)}
+	return []string{fmt.Sprintf("no policy counts by %s, so many clients may have this value, and all are denied. If that is a mistake, run:\n  weir unblock %[1]s=VALUE", attribute)}
 }
 
 func networkWarnings(value string) []string {
@@ -38,5 +38,5 @@ func networkWarnings(value string) []string {
 	if network.Bits() > 0 {
 		extent = fmt.Sprintf("1/%d of %s", int64(1)<<network.Bits(), extent)
 	}
-	return []string{fmt.Sprintf("this blocks %s; if the prefix length is a mistake, run weir unblock ip=%s", extent, network)}
+	return []string{fmt.Sprintf("this blocks %s. If the prefix length is a mistake, run:\n  weir unblock ip=%s", extent, network)}
 }

@@ -53,7 +53,7 @@ func (g *guessableKeys) concerns() []Concern {
 	}
 	return []Concern{{
 		"anybody can guess these API keys, which are placeholders such as revoked or #REF!: " + g.found.String(),
-		"remove each with weir customer key remove ID --api-key HASH",
+		"to remove each, run:\n  weir customer key remove ID --api-key HASH",
 	}}
 }
 

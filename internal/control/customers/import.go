@@ -119,14 +119,14 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 	}
 	if run.withOutdated.count > 0 {
 		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("the import would undo a change that was cancelled or has come due, "+
-			"so these customers keep their values: %s; to apply it, use --restore-changes or weir customer set", &run.withOutdated))
+			"so these customers keep their values: %s. To apply it, use --restore-changes or weir customer set", &run.withOutdated))
 	}
 	if run.withDropped.count > 0 {
 		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("new values cancel pending changes of these customers: %s", &run.withDropped))
 	}
 	if run.withKeptEnds.count > 0 {
 		run.result.Warnings = append(run.result.Warnings,
-			fmt.Sprintf("keys of these customers keep their end, since the import gives them no other: %s; to cancel an end, use weir customer key add", &run.withKeptEnds))
+			fmt.Sprintf("keys of these customers keep their end, since the import gives them no other: %s. To cancel an end, use weir customer key add", &run.withKeptEnds))
 	}
 	run.result.Warnings = append(run.result.Warnings, texts(run.findings.concerns())...)
 	if !in.DryRun {

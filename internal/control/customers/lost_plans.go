@@ -224,12 +224,12 @@ func (l *lostPlans) warnings() (warnings []string) {
 		named.add(id)
 	}
 	if named.count > 0 {
-		warnings = append(warnings, fmt.Sprintf("since the restore, checks of these customers ran under a larger plan than theirs, which the period now includes: %s; "+
-			"weir usage export names each row whose overage is too low, and weir usage include corrects it", &named))
+		warnings = append(warnings, fmt.Sprintf("the restore put these customers back on a larger plan, and their bills now use its allowance: %s.\n"+
+			"To see whose overage is too low, and how to correct it, run:\n  weir usage export", &named))
 	}
 	if l.unread > 0 {
-		warnings = append(warnings, fmt.Sprintf("only %d lost downgrades were compared with their usage, and %d were not; "+
-			"before you invoice, compare included in the export with each customer's plan", MaxLostChanges, l.unread))
+		warnings = append(warnings, fmt.Sprintf("only %d lost downgrades were compared with their usage, and %d were not. "+
+			"Before you invoice, compare included in the export with each customer's plan", MaxLostChanges, l.unread))
 	}
 	return warnings
 }

@@ -46,8 +46,8 @@ type Lost struct {
 }
 
 // ErrUntraced refuses to undo changes that the audit log does not describe.
-var ErrUntraced = fmt.Errorf("%w: more than %d customers were imported after the restore, and cannot be told from lost changes; "+
-	"correct the listed customers by hand or with another import", quota.ErrInvalid, auditedEdits)
+var ErrUntraced = fmt.Errorf("%w: more than %d customers were imported after the restore, and cannot be told from lost changes. "+
+	"Correct the listed customers by hand or with another import", quota.ErrInvalid, auditedEdits)
 
 // Compare lists the lost changes.
 func (s *Store) Compare(ctx context.Context, earlier Earlier) (Lost, error) {
@@ -112,7 +112,7 @@ func (s *Store) Reapply(ctx context.Context, earlier Earlier, by Author) (Lost, 
 		return Lost{}, err
 	}
 	if err := plans.after(ctx, writer, by); err != nil {
-		r.lost.Warnings = []string{"cannot tell whether checks ran under a larger plan while the changes were made; before you invoice, " +
+		r.lost.Warnings = []string{"cannot tell whether customers used a larger plan while the changes were made. Before you invoice, " +
 			"compare included in the export with the plans of the changed customers: " + err.Error()}
 	}
 	r.lost.Warnings = slices.Concat(r.lost.Warnings, plans.warnings(), r.replan(ctx, earlier.Time))

@@ -128,7 +128,7 @@ func (f *findings) concerns() (concerns []Concern) {
 	if f.noLimit.count > 0 {
 		concerns = append(concerns, Concern{
 			"these customers have no limit, since no policy applies to them: " + f.noLimit.String(),
-			"correct their plan or add a catch-all policy that limits all routes, and see weir customer list --no-limit",
+			"correct their plan or add a catch-all policy that limits all routes. To list them all, run:\n  weir customer list --no-limit",
 		})
 	}
 	return concerns
@@ -185,8 +185,8 @@ func (s *Store) CheckGrant(ctx context.Context, policy string, attributes map[st
 	if counted, err := s.countsCustomers(ctx, set, p.MeterName()); err != nil || !counted {
 		return err
 	}
-	return fmt.Errorf("%w: customer: %.128q is not in the directory and has no usage, so nothing was granted; "+
-		"check the id with weir customer list, or add the customer with weir customer set", quota.ErrNotFound, id)
+	return fmt.Errorf("%w: customer: %.128q is not in the directory and has no usage, so nothing was granted. "+
+		"Check the id with weir customer list, or add the customer with weir customer set", quota.ErrNotFound, id)
 }
 
 // countsCustomers reports whether a quota on a meter applies to any customer. It reads them all.

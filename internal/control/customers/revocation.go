@@ -113,8 +113,8 @@ func (s *Store) RotationWarnings(ctx context.Context, id string, ending ...keyha
 			who.keys = append(who.keys, directory.Key{Hash: h})
 		}
 		err = s.eachOverride(ctx, rules, who, func(o quota.Override) error {
-			warnings = append(warnings, fmt.Sprintf("the old key has an override of policy %s, which the other keys of %q do not get; "+
-				"set it for the new key, or count by customer", o.Policy, id))
+			warnings = append(warnings, fmt.Sprintf("the old key has an override of policy %s, which the other keys of %q do not get. "+
+				"Set it for the new key, or count by customer", o.Policy, id))
 			return nil
 		})
 	}

@@ -69,7 +69,7 @@ func successor(c *directory.Customer, h keyhash.Hash, others []directory.Key, ke
 		given.Key.Ends = last
 	} else {
 		given.Warnings = []string{"the new key never ends, although the old one was to end at " + last.Format(time.RFC3339) +
-			"; to keep an end, use keepEnd (--keep-end), or remove the new key after a delay"}
+			". To keep an end, use keepEnd (--keep-end), or remove the new key after a delay"}
 	}
 	return given
 }

@@ -85,7 +85,7 @@ func unsentUnits(nodes []*weirv1.Traffic, window string) (hints []*weirv1.Hint) 
 	for _, u := range nodes[0].GetUnsent() {
 		if id := u.GetPolicy(); unsentOn[id] == len(nodes) && matched[id] >= minChecksWithoutUnit {
 			hints = append(hints, &weirv1.Hint{Policy: id, Message: fmt.Sprintf(
-				"policy %s matched %d checks %s, and counted nothing: no caller sent its unit %q; send it in the costs of Check or Settle, or correct the policy's unit",
+				"policy %s matched %d checks %s, and counted nothing: no caller sent its unit %q. Send it in the costs of Check or Settle, or correct the policy's unit",
 				id, matched[id], window, u.GetUnit())})
 		}
 	}

@@ -33,8 +33,8 @@ func doubleCharges(nodes []*weirv1.Traffic, window string) []*weirv1.Hint {
 		return nil
 	}
 	return []*weirv1.Hint{{Message: fmt.Sprintf(
-		"%d checks %s had the stage plan, but %d had the stage address and %d had none; "+
-			"if a gateway checks the same requests without a stage, they are charged twice; "+
-			"have the gateway send weir.stage=address",
+		"%d checks %s had the stage plan, but %d had the stage address and %d had none. "+
+			"If a gateway checks the same requests without a stage, they are charged twice. "+
+			"Have the gateway send weir.stage=address",
 		plan, window, address, unstaged)}}
 }

@@ -65,8 +65,8 @@ func (s Store) Adopt(ctx context.Context, id, author, message string) (former st
 		return former, err
 	}
 	if s.isAbandoned(id) {
-		return "", fmt.Errorf("%w: installation: no node waits for %s any more, and the nodes that follow this database would stop doing so; "+
-			"nothing needs to be adopted, unless that installation has other nodes, which you must start first", quota.ErrInvalid, id)
+		return "", fmt.Errorf("%w: installation: no node waits for %s any more, and the nodes that follow this database would stop doing so. "+
+			"Nothing needs to be adopted, unless that installation has other nodes, which you must start first", quota.ErrInvalid, id)
 	}
 
 	entry := policystore.AuditEntry{ID: rand.Text(), Time: time.Now().UTC(), Actor: author, Kind: auditKind, Action: "adopt", Subject: id, Message: message}

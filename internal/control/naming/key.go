@@ -82,7 +82,7 @@ func (r *reading) translate(ctx context.Context) error {
 		supplied := slices.DeleteFunc(slices.Clone(p.Key), func(attribute string) bool { return completed[attribute] == "" })
 		switch {
 		case !known && name == keyAttribute && slices.Contains(p.Key, customerAttribute):
-			return invalid("policy %s counts by %s, and no customer of the directory has this key; give customer=ID, or add the key with weir customer key add", p.ID, list(p.Key))
+			return invalid("policy %s counts by %s, and no customer of the directory has this key. Give customer=ID, or add the key with weir customer key add", p.ID, list(p.Key))
 		case len(supplied) == 0:
 			return r.foreign(name)
 		}

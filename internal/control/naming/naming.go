@@ -79,8 +79,8 @@ func unknown(identifier string, cause error) error {
 	if cause != nil {
 		return fmt.Errorf("%w: cannot find the value behind %.200s: %s; try again, or give the real value", quota.ErrUnavailable, identifier, cause.Error())
 	}
-	return fmt.Errorf("%w: %.200s stands for a value that is not in the directory or in a recent check; "+
-		"give the real value (--api-key KEY behind a gateway), or try again after the customer's next request", quota.ErrNotFound, identifier)
+	return fmt.Errorf("%w: %.200s stands for a value that is not in the directory or in a recent check. "+
+		"Give the real value (--api-key KEY behind a gateway), or try again after the customer's next request", quota.ErrNotFound, identifier)
 }
 
 // Reveal returns a copy of the attributes in which the digests of secret values are replaced by those values.

@@ -86,8 +86,8 @@ func Translate(err error) error {
 		return quota.ErrConflict
 	case strings.HasPrefix(pg.Code, "23") && pg.ConstraintName != "": // integrity_constraint_violation
 		LogOutage(err)
-		return fmt.Errorf("%w: the database's constraint %s on table %s refuses the change; if the database was moved "+
-			"without its sequences, run weir migrate as the tables' owner; if the constraint is not Weir's, drop it",
+		return fmt.Errorf("%w: the database's constraint %s on table %s refuses the change. If the database was moved "+
+			"without its sequences, run weir migrate as the tables' owner. If the constraint is not Weir's, drop it",
 			quota.ErrUnavailable, pg.ConstraintName, pg.TableName)
 	case pg.Code == "42P01", pg.Code == "42703", pg.Code == "42P10": // undefined_table; undefined_column; ON CONFLICT without its index
 		return ErrIncomplete

@@ -42,7 +42,7 @@ func (e *Editor) reviewed(ctx context.Context, c policystore.Change, store func(
 	done.Warnings = append(done.Warnings, e.review(ctx, c)...)
 	undone, err := e.Plans.Undone(ctx, before, next, began.Truncate(time.Microsecond))
 	if err != nil {
-		undone = append(undone, fmt.Sprintf("cannot tell which rows are to review: %v; weir usage include --period PERIOD --dry-run lists them", err))
+		undone = append(undone, fmt.Sprintf("cannot tell which bills need a review: %v. To list them, run:\n  weir usage include METER --period PERIOD --dry-run", err))
 	}
 
 	done.Warnings = append(done.Warnings, undone...)
@@ -62,7 +62,7 @@ func (e *Editor) watchOverage(ctx context.Context, p *quota.Policy, key []string
 		case err != nil:
 			return []string{fmt.Sprintf("cannot tell whether this erases overage: %v; see weir usage show", err)}
 		case units > 0:
-			return []string{fmt.Sprintf("this erases an overage of %d, since the new limit counts for the whole period; to charge for it, add it to the invoice yourself", units)}
+			return []string{fmt.Sprintf("this erases an overage of %d, since the new limit counts for the whole period. To charge for it, add it to the invoice yourself", units)}
 		}
 		return nil
 	}

@@ -60,8 +60,8 @@ func checkFills(set quota.Set, ids []string) error {
 		case p == nil:
 			return fmt.Errorf("%w: fill: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
 		case !fill.Possible(p):
-			return fmt.Errorf("%w: fill: policy %s is neither a sliding log nor a token bucket without maxWait; "+
-				"raise its limit, or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
+			return fmt.Errorf("%w: fill: policy %s is neither a sliding log nor a token bucket without maxWait. "+
+				"Raise its limit, or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
 		}
 	}
 	return nil

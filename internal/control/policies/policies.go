@@ -78,8 +78,8 @@ func (e *Editor) refusal(ctx context.Context) []string {
 	if !found {
 		return nil
 	}
-	return []string{fmt.Sprintf("nodes of installation %s do not follow this database, and keep their earlier policies; "+
-		"if it replaces their former one, run weir restore adopt %[1]s, and otherwise see weir doctor", other)}
+	return []string{fmt.Sprintf("nodes of installation %s do not follow this database, and keep their earlier policies.\n"+
+		"If it replaces their former database, run:\n  weir restore adopt %[1]s\nOtherwise, run:\n  weir doctor", other)}
 }
 
 // admit refuses a policy that a live member does not support. Coordinators count

@@ -27,7 +27,7 @@ func warningOfReach(planner fill.Planner, named []string) fill.Planner {
 			}
 		}
 		if removed > len(named) && removed > len(after.Policies) {
-			plan.Warnings = append(plan.Warnings, fmt.Sprintf("this removes %d of %d policies; if that is a mistake, weir policy rollback restores them",
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("this removes %d of %d policies. If that is a mistake, run:\n  weir policy rollback REVISION",
 				removed, len(before.Policies)))
 		}
 		return plan, err
@@ -53,7 +53,7 @@ func (k overrideKeys) missWarnings(ctx context.Context, o *quota.Override) []str
 		}
 	}
 	if !canMatch(p, known) {
-		return []string{fmt.Sprintf("policy %s does not match this subject now, so the override has no effect; weir explain shows the policies that do", p.ID)}
+		return []string{fmt.Sprintf("policy %s does not match this caller now, so the override has no effect; weir explain shows the policies that do", p.ID)}
 	}
 	return nil
 }

@@ -61,20 +61,20 @@ func (r resize) refillTime() time.Duration {
 
 func (r resize) recoveryWarning() string {
 	wait, _ := quota.Duration(r.refillTime()).MarshalText() // does not fail
-	remedy := "weir policy fill " + r.is.ID + " fills them at once"
+	remedy := "To refill them at once, run:\n  weir policy fill " + r.is.ID
 	if !fill.Possible(r.is) {
-		remedy = "weir reset --policy " + r.is.ID + " fills one whose line is empty"
+		remedy = "To refill one caller who has no requests waiting, run:\n  weir reset --policy " + r.is.ID + " NAME=VALUE"
 	}
-	return fmt.Sprintf("%s: subjects keep what the lower limit left them, and need up to %s to refill; %s", r.is.ID, wait, remedy)
+	return fmt.Sprintf("%s: callers keep what the lower limit left them, and need up to %s to refill. %s", r.is.ID, wait, remedy)
 }
 
 func (r resize) cutWarning() string {
-	remedy := "weir policy rollback undoes it"
+	remedy := "run:\n  weir policy rollback REVISION"
 	switch {
 	case algorithm(r.is) == quota.Quota:
-		remedy = "weir policy rollback restores the limit, and names the bills and credits to mend"
+		remedy = "restore the limit and list the bills and credits to correct:\n  weir policy rollback REVISION"
 	case algorithm(r.is) == quota.TokenBucket && fill.Possible(r.is):
-		remedy = "weir policy rollback --fill undoes it"
+		remedy = "run:\n  weir policy rollback REVISION --fill"
 	}
-	return fmt.Sprintf("%s: this cuts the limit to a tenth or less; if that is a mistake, %s", r.is.ID, remedy)
+	return fmt.Sprintf("%s: this cuts the limit to a tenth or less. If that is a mistake, %s", r.is.ID, remedy)
 }

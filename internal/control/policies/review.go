@@ -75,6 +75,6 @@ func (k overrideKeys) rotationWarnings(ctx context.Context, o *quota.Override) [
 	if !known {
 		return nil
 	}
-	return []string{fmt.Sprintf("the override is on one key of customer %q, and a new key will not have it; count by customer to keep it after a rotation",
+	return []string{fmt.Sprintf("the override is on one key of customer %q, and a new key will not have it. Count by customer to keep it after a rotation",
 		completed[directory.CustomerAttribute])}
 }

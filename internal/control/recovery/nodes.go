@@ -63,7 +63,7 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 		return nil, warnings, err
 	}
 	if best.head.GetTrailFull() {
-		warnings = append(warnings, fmt.Sprintf("node %s has no room for more changes, so those that a further restore loses are not listed; apply and acknowledge this one", best.name))
+		warnings = append(warnings, fmt.Sprintf("node %s cannot remember more changes, so those that a further restore loses will not be listed. Apply and acknowledge this restore first", best.name))
 	}
 	return &Copy{Node: best.name, Time: best.time(), Blocks: best.blocks, Customers: n.customers(ctx, best.name, best.url), Trail: best.trail}, warnings, nil
 }

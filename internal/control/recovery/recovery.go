@@ -50,8 +50,8 @@ type Review struct {
 	Newest func(ctx context.Context) (*Copy, []string, error)
 }
 
-const noCopy = "no live node has kept the customers and blocks from before the restore; if nodes are stopped or have not reconnected yet, try again when they have; " +
-	"otherwise, as on a new machine, there is nothing to apply: run weir restore acknowledge"
+const noCopy = "no live node has kept the customers and blocks from before the restore. If nodes are stopped or have not reconnected yet, try again when they have. " +
+	"Otherwise, as on a new machine, there is nothing to apply. Then run:\n  weir restore acknowledge"
 
 // Compare lists the lost changes.
 func (r *Review) Compare(ctx context.Context) (lost Lost, err error) {

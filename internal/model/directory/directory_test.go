@@ -51,7 +51,7 @@ func TestValidateNamesTheField(t *testing.T) {
 		"apiKey: a customer can have at most": {ID: "a", Keys: make([]directory.Key, 1001)},
 		"customer: is reserved":               with("customer", "b"),
 		"use --billing-day":                   with("Billing_Day", "1"),
-		"use weir customer key add":           with("old API key", "k"),
+		"Use weir customer key add":           with("old API key", "k"),
 		"weir.known: names that start with":   with("weir.known", "true"),
 		"plan: has 257 bytes":                 with("plan", strings.Repeat("a", 257)),
 		"only in letter case":                 {ID: "a", Attributes: map[string]string{"tier": "1", "Tier": "2"}},

@@ -23,7 +23,7 @@ func ParseKey(text string) (keyhash.Hash, error) {
 		return h, nil
 	}
 	if strings.HasPrefix(text, keyhash.Prefix) {
-		return 0, &FieldError{KeyAttribute, "is not an API key hash; give the raw key, or sha256: and the first 16 hex digits of its SHA-256 in lower case"}
+		return 0, &FieldError{KeyAttribute, "is not an API key hash. Give the raw key, or sha256: and the first 16 hex digits of its SHA-256 in lower case"}
 	}
 	if err := checkText(KeyAttribute, text, MaxKeyBytes); err != nil {
 		return 0, err

@@ -188,7 +188,7 @@ func AttributeNameProblem(name string) *FieldError {
 	case strings.HasPrefix(short, ReservedPrefix):
 		return &FieldError{name, "names that start with " + ReservedPrefix + " are reserved; choose another name"}
 	case strings.Contains(short, "apikey"):
-		return &FieldError{name, "cannot be an attribute, since its value would be stored as it is; use weir customer key add, or the column apiKey with one row per key"}
+		return &FieldError{name, "cannot be an attribute, since its value would be stored as it is. Use weir customer key add, or the column apiKey with one row per key"}
 	case strings.Contains(name, "="):
 		return &FieldError{name, `an attribute's name cannot contain "="; choose another name`}
 	}

@@ -18,7 +18,7 @@ type missedOverflow struct {
 
 // Problem implements Mistake.
 func (m missedOverflow) Problem() string {
-	return fmt.Sprintf("%s: matches a value of %s that its overflow %s does not, so it denies those requests at its own limit, even if they have credits",
+	return fmt.Sprintf("%s: matches a value of %s that its overflow %s does not. So it denies those requests at its own limit, even if they have credits",
 		m.quota, m.attribute, m.overflow)
 }
 

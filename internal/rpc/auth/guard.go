@@ -145,8 +145,8 @@ func (g *Guard) verifyMember(secret string) error {
 	if g.Secrets == nil || g.Secrets.Primary() == "" || g.Secrets.Match(secret) {
 		return nil
 	}
-	return unauthenticated("the cluster secret is not accepted; give all nodes and coordinators the same --secret or --secret-file; " +
-		"if weir serve made the secret, copy the .secret file that it names in its log")
+	return unauthenticated("the cluster secret is not accepted; give all nodes and coordinators the same --secret or --secret-file. " +
+		"If weir serve made the secret, copy the .secret file that it names in its log")
 }
 
 // identify sets the session's token. An API token takes precedence over a client certificate.

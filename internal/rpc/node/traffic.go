@@ -32,7 +32,7 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 	}
 	for _, r := range l.Calls.LargeRecords() {
 		out.Hints = append(out.Hints, &weirv1.Hint{Policy: r.Account.Policy, Message: fmt.Sprintf(
-			"the usage record of %q on meter %s (%s) has %d writers in region %s, which slows its corrections and syncs; it stays exact, and a new period or meter starts a new record",
+			"the usage of %q on meter %s (%s) is kept in %d parts in region %s, which slows refunds and reports. It stays exact, and a new period or meter starts afresh",
 			r.Account.Customer, r.Account.Meter, r.Account.Period, r.Writers, l.Region)})
 	}
 	out.Hints = append(out.Hints, bypassedLeases(l.Calls.LeasedWithID(), t.Matched)...)
@@ -68,8 +68,8 @@ func bypassedLeases(withID, matched map[string]int64) (hints []*weirv1.Hint) {
 	for _, id := range slices.Sorted(maps.Keys(withID)) {
 		if withID[id] >= minChecksWithID && 2*withID[id] > matched[id] {
 			hints = append(hints, &weirv1.Hint{Policy: id, Message: "policy " + id +
-				" is leased, but most of its recent checks on a node carried a request id, and each of those needs Redis; " +
-				"send no ids: set auto_request_ids=False in Python, or autoRequestIds: false in TypeScript"})
+				" is leased, but most of its recent checks on a node carried a request id, and each of those needs Redis. " +
+				"Send no ids: set auto_request_ids=False in Python, or autoRequestIds: false in TypeScript"})
 		}
 	}
 	return hints

@@ -123,7 +123,7 @@ func keysOf(list []*weirv1.CustomerKey) (keys []directory.Key, err error) {
 	for _, m := range list {
 		hash, ok := keyhash.ParseDigest(m.GetDigest())
 		if !ok {
-			return nil, fmt.Errorf("%w: keys.digest: must be an API key hash, which is sha256: and the first 16 hex digits of the key's SHA-256; AddCustomerKey takes a raw key", quota.ErrInvalid)
+			return nil, fmt.Errorf("%w: keys.digest: must be an API key hash, which is sha256: and the first 16 hex digits of the key's SHA-256. AddCustomerKey takes a raw key", quota.ErrInvalid)
 		}
 		var ends time.Time
 		if m.GetEnds() != nil {

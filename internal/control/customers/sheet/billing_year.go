@@ -144,8 +144,8 @@ func (s *Sheet) warnOfMonthAndYear(row int, shown string, stored time.Time) {
 	}
 
 	s.years.warnedOfMonth = true
-	s.Warnings = append(s.Warnings, fmt.Sprintf("row %d starts its billing year on %s, since the spreadsheet has read %.32q as a month and a year; "+
-		"if that is wrong, write whole dates in that column, such as 2027-03-15", row, stored.Format("2 January"), shown))
+	s.Warnings = append(s.Warnings, fmt.Sprintf("row %d starts its billing year on %s, since the spreadsheet has read %.32q as a month and a year. "+
+		"If that is wrong, write whole dates in that column, such as 2027-03-15", row, stored.Format("2 January"), shown))
 }
 
 // warnOfSwap is for an export whose 04-01 a spreadsheet may have read as 4 January. The saved file
@@ -157,8 +157,8 @@ func (s *Sheet) warnOfSwap(row int, c *Column, date time.Time) {
 	}
 
 	s.years.warnedOfSwap = true
-	s.Warnings = append(s.Warnings, fmt.Sprintf("row %d starts its billing year on %s, but spreadsheets can swap the month and day of a value such as 04-01; "+
-		"if that is wrong, open the export again with column %s as text", row, date.Format("2 January"), letters(c.Number)))
+	s.Warnings = append(s.Warnings, fmt.Sprintf("row %d starts its billing year on %s, but spreadsheets can swap the month and day of a value such as 04-01. "+
+		"If that is wrong, open the export again with column %s as text", row, date.Format("2 January"), letters(c.Number)))
 }
 
 // anniversary reads a date in a spreadsheet's form, and also returns it in Weir's.

@@ -36,7 +36,7 @@ func (h *header) yieldsTo(later *header) bool {
 	return later.width > h.width
 }
 
-var errNoHeader = errors.New(`no row near the top has a column such as id or Customer ID; add a header, or name that column with --column "HEADING=id"`)
+var errNoHeader = errors.New(`no row near the top has a column such as id or Customer ID. Add a header, or name that column with --column "HEADING=id"`)
 
 // finder finds one kind of table in a file.
 type finder struct {
