@@ -187,7 +187,7 @@ func (d *supportDesk) changePlans(t *testing.T) {
 	d.awaitText(t, acmePage+"&policy=monthly", `Not limited.*Does not apply.*<b>23</b> of 30`)
 	d.awaitText(t, "customer?a.tenant=x&a.customer=ghost&a.plan=por&policy=monthly", `alert warn"><h2>No enforced policy matches`)
 	saved := d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "1h")
-	assert.Regexp(t, `The override is saved.*monthly does not match this subject`, saved)
+	assert.Regexp(t, `The override is saved.*monthly does not match this caller`, saved)
 	d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "1h", "endsOn", "2100-03-04")
 	d.awaitText(t, acmePage+"&policy=monthly", `<strong>Override</strong> by editor, until 4 Mar 2100, 00:00 UTC`)
 	d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "period-end")

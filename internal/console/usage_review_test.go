@@ -39,7 +39,7 @@ func TestTheConsoleListsTheBillsToReview(t *testing.T) {
 	listed := get(t, c, "usage-review?meter=calls").Body.String()
 	assert.Regexp(t, `(?s)&lt;b&gt;acme.*"Included">unlimited<.*"Overage">0<.*"Planned overage">234<`, listed)
 	assert.NotContains(t, listed, "bolt")
-	assert.Contains(t, get(t, c, "usage?meter=calls&customer=%3Cb%3Eacme").Body.String(), "to review: 234")
+	assert.Contains(t, get(t, c, "usage?meter=calls&customer=%3Cb%3Eacme").Body.String(), "billing by the plan gives an overage of 234")
 
 	mistyped := get(t, c, "usage-review?period=2026-12")
 	assert.Equal(t, http.StatusBadRequest, mistyped.Code)
@@ -114,7 +114,7 @@ func TestTheReviewOpensWithAPeriodThatHasEnded(t *testing.T) {
 
 		time.Sleep(25 * time.Hour)
 		apply(5000)
-		assert.Regexp(t, `(?s)acme.*the period ended under .* in revision \d+ by &lt;ann&gt;.*month:2000-01.*"Overage">3,500<.*"Planned">5,000<`,
+		assert.Regexp(t, `(?s)acme.*The period ended while .* in revision \d+ by &lt;ann&gt;.*month:2000-01.*"Overage">3,500<.*"Planned">5,000<`,
 			get(t, c, "usage-review").Body.String())
 	})
 }
