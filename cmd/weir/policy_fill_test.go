@@ -51,7 +51,7 @@ func TestPolicyFill(t *testing.T) {
 	assert.Empty(t, apply("1001", true))
 	assert.Len(t, apply("1000", false), 4)
 	assert.Equal(t, []string{slow}, apply("10000", true))
-	assert.Contains(t, weir("rollback 1 --dry-run"), slow)
+	assert.Contains(t, weir("rollback 1 --dry-run"), strings.ReplaceAll(slow, "\n", "\n2> "))
 	assert.Equal(t, 2, strings.Count(weir("rollback 1 --fill"), "filled for all subjects"))
 	assert.Contains(t, weir("rollback 1 --fill"), "fills none; weir policy fill")
 	assert.Contains(t, weir("fill daily fast daily"), "revision 4 is in force")

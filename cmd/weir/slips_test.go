@@ -30,7 +30,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		require.Zero(t, code, "%s: %s", command, &out)
 		var lines strings.Builder
 		for line := range strings.Lines(out.String()) {
-			if strings.HasPrefix(line, "warning:") {
+			if strings.HasPrefix(line, "warning:") || strings.HasPrefix(line, "  weir ") {
 				lines.WriteString(line)
 			}
 		}
