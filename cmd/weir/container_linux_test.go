@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -53,6 +54,8 @@ func newSession(t *testing.T, command, policies string) *session {
 		args = append(append(args, node()...), "--policies", policies)
 	case "coordinator":
 		args = append(append(args, member()...), "--postgres", testenv.Postgres(t))
+	case "dev":
+		args = []string{command, "--store-deadline=5s", "--port", strconv.Itoa(testenv.Port(t))}
 	case "proxy":
 		args = append(args, "--admin-listen", listen, "--listen", testenv.Address(t), "--app", "http://"+testenv.Address(t), "--node", "http://"+testenv.Address(t))
 	}
@@ -68,8 +71,16 @@ func (s *session) start() {
 	log, err := os.Create(s.logFile)
 	require.NoError(s.t, err)
 	defer log.Close()
+	s.Stdout = log
 	s.Stderr = log
-	require.NoError(s.t, s.Start())
+
+	// If the tests run under nohup, the server would inherit that SIGHUP is ignored. It inherits no handler.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	err = s.Start()
+	signal.Stop(hangups)
+	require.NoError(s.t, err)
+
 	s.t.Cleanup(func() { _ = s.Wait() }) // the test's context has killed it
 	s.awaitLog(" is up")
 }
@@ -109,9 +120,10 @@ func TestAServerWithoutATerminalOutlivesSIGHUP(t *testing.T) {
 	}
 }
 
-func TestClosingTheTerminalStopsAServerInOrder(t *testing.T) {
-	t.Parallel()
-	s := newSession(t, "regional", fileWith(t, onePolicy))
+// openTerminal gives the session a controlling terminal, which ends when the result is closed.
+func (s *session) openTerminal() (window *os.File) {
+	t := s.t
+	t.Helper()
 	window, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
 	require.NoError(t, unix.IoctlSetPointerInt(int(window.Fd()), unix.TIOCSPTLCK, 0))
@@ -119,14 +131,46 @@ func TestClosingTheTerminalStopsAServerInOrder(t *testing.T) {
 	require.NoError(t, err)
 	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
-	defer terminal.Close()
+	t.Cleanup(func() { _ = terminal.Close() })
+
 	s.Stdin = terminal
 	s.SysProcAttr.Setctty = true
+	return window
+}
+
+func TestClosingTheTerminalStopsAServerInOrder(t *testing.T) {
+	for _, command := range []string{"regional", "dev"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			s := newSession(t, command, fileWith(t, onePolicy))
+			window := s.openTerminal()
+			s.start()
+
+			require.NoError(t, window.Close())
+
+			defer time.AfterFunc(time.Minute, func() { _ = s.Process.Kill() }).Stop()
+			require.NoError(t, s.Wait(), "no signal has killed it")
+			if command == "regional" { // weir dev logs only problems
+				assert.Contains(t, s.log(), "limiter node has stopped")
+			}
+		})
+	}
+}
+
+func TestAServerUnderNohupOutlivesItsTerminal(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, "regional", fileWith(t, onePolicy))
+	window := s.openTerminal()
+	nohup, err := exec.LookPath("nohup")
+	require.NoError(t, err)
+	s.Path = nohup
+	s.Args = append([]string{nohup}, s.Args...)
 	s.start()
 
 	require.NoError(t, window.Close())
 
-	s.awaitLog("limiter node has stopped")
+	s.awaitLog("ignoring SIGHUP")
+	require.NoError(t, s.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, s.Wait())
 }
 
