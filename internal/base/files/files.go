@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // Explain adds the process's user to an error about a file's permissions. In a container, that is seldom the file's owner.
@@ -26,7 +27,8 @@ func Stale(path string) (stale []string) {
 
 	entries, _ := os.ReadDir(path) // none for a file; the reader of a directory reports its errors
 	for _, e := range entries {
-		if e.Type()&fs.ModeSymlink == 0 { // a link could lead in a circle
+		// A link could lead in a circle. Nobody reads hidden entries, and .git can be large.
+		if e.Type()&fs.ModeSymlink == 0 && !strings.HasPrefix(e.Name(), ".") {
 			stale = append(stale, Stale(filepath.Join(path, e.Name()))...)
 		}
 	}
