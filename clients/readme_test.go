@@ -37,6 +37,19 @@ func TestInteropReadmesInstallTheClients(t *testing.T) {
 	}
 }
 
+func TestInteropTheAppsOfTheReadmes(t *testing.T) {
+	t.Parallel()
+	weir := buildWeir(t)
+
+	for _, l := range []language{python, typescript} {
+		t.Run(l.name, func(t *testing.T) {
+			section := l.onPlainNode(t, weir, guide.Read(t, l.name+"/README.md").Section(t, "A whole app"))
+			_, address := l.serve(t, section)
+			section.Replace("localhost:8000", address).Run(t)
+		})
+	}
+}
+
 func TestInteropTheGoGuideInstallsTheMiddleware(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("..")
