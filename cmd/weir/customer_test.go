@@ -96,7 +96,7 @@ func TestCustomerCommands(t *testing.T) {
 		role, command, input, want string
 	}{
 		{0, "editor", "set acme plan=por email=a@b --name =A1 --billing-day 15", "", `no policy matches plan="por"`},
-		{1, "editor", "set acme apiKey=k1", "", "use weir customer key add"},
+		{1, "editor", "set acme apiKey=k1", "", "Use weir customer key add"},
 		{1, "editor", "set plan=pro", "", "give an id"},
 		{2, "editor", "key add acme", "", "--api-key: is missing"},
 		{0, "editor", "key add acme --api-key k1", "", digest},

@@ -21,9 +21,9 @@ func TestSharersOfARedisAreReportedOnlyIfTheirPoliciesOverlap(t *testing.T) {
 		"the same file":           {login, login, "", passed},
 		"other ids":               {login, "id: search, limit: 5/s", "", passed},
 		"other ids and secret":    {login, "id: search, limit: 5/s", "staging", passed},
-		"the same id":             {login, "id: login, limit: 9/s", "", "meter of login;"},
-		"the same file elsewhere": {login, login, "staging", "meter of login;"},
-		"the same meter":          {"id: free, " + calls, "id: pro, " + calls, "", "meter of free;"},
+		"the same id":             {login, "id: login, limit: 9/s", "", "meter of login."},
+		"the same file elsewhere": {login, login, "staging", "meter of login."},
+		"the same meter":          {"id: free, " + calls, "id: pro, " + calls, "", "meter of free."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var marks []string

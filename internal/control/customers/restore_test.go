@@ -147,7 +147,7 @@ policies:
 	}
 	lost, err := b.Reapply(ctx, earlier, ops)
 	require.NoError(t, err)
-	assert.Contains(t, fmt.Sprint(lost.Warnings), ": acme;")
+	assert.Contains(t, fmt.Sprint(lost.Warnings), ": acme.")
 	warnings, err := b.ledger.ExportFile(ctx, io.Discard, usage.ExportRequest{Format: usage.CSV})
 	require.NoError(t, err)
 	warnings = slices.DeleteFunc(warnings, func(w string) bool { return !strings.HasPrefix(w, "customer acme") })

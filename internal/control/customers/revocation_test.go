@@ -69,7 +69,7 @@ func TestAnImportSaysThatAKeyKeepsItsEnd(t *testing.T) {
 	assert.Empty(t, b.load(t, false, dated).Warnings)
 	result := b.load(t, false, onPlan("a", "pro", "k"), onPlan("b", "pro", "other"))
 	require.Len(t, result.Warnings, 1)
-	assert.Regexp(t, "keep their end.*: a;.*weir customer key add", result.Warnings[0])
+	assert.Regexp(t, "keep their end.*: a[.].*weir customer key add", result.Warnings[0])
 }
 
 func testPurgeAfterDelete(t *testing.T, b *bundle) {

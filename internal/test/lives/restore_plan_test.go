@@ -113,7 +113,7 @@ func TestACheckUnderALostDowngradeIsNamed(t *testing.T) {
 					assert.Empty(t, append(warnings, applied.Warnings...), c.name)
 					return
 				}
-				assert.Regexp(t, "larger plan.*: acme;.*weir usage export", fmt.Sprint(applied.Warnings), c.name)
+				assert.Regexp(t, "(?s)larger plan.*: acme[.].*weir usage export", fmt.Sprint(applied.Warnings), c.name)
 				assert.Regexp(t, "^.customer acme .*calls.*month:2027-01.*"+remedy, fmt.Sprint(warnings), c.name)
 
 				l.send(acme("payg", 999, "ap"))
