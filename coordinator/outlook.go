@@ -10,7 +10,7 @@ import (
 )
 
 // Outlook returns the target of each divided policy as of the last step, and why its shares stand
-// still. It is for Weir's own use, and may be called while Run runs. The caller must not change it.
+// still. It may be called while Run runs. The caller must not change it.
 func (c *Coordinator) Outlook() map[string]share.Outlook {
 	if outlook := c.outlook.Load(); outlook != nil {
 		return *outlook

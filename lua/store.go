@@ -23,9 +23,9 @@ import (
 
 // Options say where Redis is.
 type Options struct {
-	// Passwords replaces the fixed passwords. It is for Weir's own use.
+	// Passwords replaces the fixed passwords.
 	Passwords extra.Passwords `json:"-"`
-	// Logger replaces the default logger. It is for Weir's own use.
+	// Logger replaces the default logger.
 	Logger *slog.Logger `json:"-"`
 
 	// Addrs are host:port of a standalone server, of some nodes of a cluster, or of the Sentinels.

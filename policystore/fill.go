@@ -11,7 +11,7 @@ import (
 // generationLength gives 30 bits. They are random, because a restored database repeats its revision numbers.
 const generationLength = 6
 
-// Fills returns the generations of filled rate limits. It is for Weir's own use.
+// Fills returns the generations of filled rate limits.
 func (s *Store) Fills() fill.Rows { return s.rows.Fills() }
 
 func (c Change) planFills(before, after []quota.Policy) (fill.Plan, error) {

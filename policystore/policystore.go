@@ -76,7 +76,7 @@ type Revision struct {
 	Number          int64
 	Author, Message string
 	Time            time.Time
-	// Keying is the JSON of a keying.State, or empty while that waits. It is for Weir's own use.
+	// Keying is the JSON of a keying.State, or empty while that waits.
 	Keying string `json:"-"`
 }
 
@@ -119,7 +119,7 @@ type Change struct {
 	// Admit, when set, is called for each policy that is new or changed. An error refuses the whole change.
 	Admit func(*quota.Policy) error
 
-	// FillPlanner selects the rate limits that the change fills. It is for Weir's own use.
+	// FillPlanner selects the rate limits that the change fills.
 	FillPlanner fill.Planner `json:"-"`
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // PastQuotas visits every revision with its calendar quotas, newest first. visit must not
-// use the store or change the policies. It is for Weir's own use.
+// use the store or change the policies.
 func (s *Store) PastQuotas(ctx context.Context, visit func(Revision, []quota.Policy)) error {
 	last := &decodedRevision{}
 	return s.rows.PastQuotas(ctx, func(r Revision, text []byte) (err error) {
@@ -26,7 +26,7 @@ func (s *Store) PastQuotas(ctx context.Context, visit func(Revision, []quota.Pol
 }
 
 // IndexAt returns the policies of a recent time, with the overrides of quotas that were in force
-// and have not been changed since. It has no calendars. It is for Weir's own use.
+// and have not been changed since. It has no calendars.
 func (s *Store) IndexAt(ctx context.Context, at time.Time) (*quota.Index, error) {
 	set, err := s.setAt(ctx, at)
 	if err != nil {

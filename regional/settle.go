@@ -25,7 +25,7 @@ type Adjustment struct {
 	CheckedAt time.Time
 	// Receipt from the check's answer. It selects the quotas, their periods, and the region that corrects them.
 	Receipt string
-	// QuotasOnly leaves rate limits as they are. It is for Weir's own use.
+	// QuotasOnly leaves rate limits as they are.
 	QuotasOnly bool
 }
 

@@ -9,10 +9,10 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Bills returns the book that applies the billing rules to this ledger. It is for Weir's own use.
+// Bills returns the book that applies the billing rules to this ledger.
 func (l *Ledger) Bills() *bill.Book { return l.bills }
 
-// Row returns a copy of what decides the entry's bill. It is for Weir's own use.
+// Row returns a copy of what decides the entry's bill.
 func (e Entry) Row() *bill.Row {
 	e = e.completed()
 	return &bill.Row{Account: e.Account, Record: e.Record, Unit: e.Unit, Planned: e.Planned, Inclusion: e.Inclusion}

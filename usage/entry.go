@@ -26,11 +26,11 @@ type Entry struct {
 	Version int64
 	// Days date the usage, oldest first; see Daily.
 	Days []Day
-	// Events is for Weir's own use. With a store that does not keep it, no event fires again after a correction.
+	// Events lets an event fire again after a correction.
 	Events report.EventState
-	// Inclusion is nil unless an admin has set the included amount. It is for Weir's own use.
+	// Inclusion is nil unless an admin has set the included amount.
 	Inclusion *bill.Inclusion `json:",omitempty"`
-	// Planned is stored once the period has ended. It is for Weir's own use.
+	// Planned is stored once the period has ended.
 	Planned *bill.Planned `json:",omitempty"`
 }
 

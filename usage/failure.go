@@ -28,7 +28,7 @@ func (l *Ledger) probeReceiver(ctx context.Context, now time.Time) error {
 }
 
 // DeliveryFailure returns nil unless this coordinator's last delivery failed, and no other has
-// delivered that event since. It is for Weir's own use.
+// delivered that event since.
 func (l *Ledger) DeliveryFailure(ctx context.Context) (*report.DeliveryFailure, error) {
 	failure := l.failure.Load()
 	if failure == nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // CustomerIn is Customer for one period, or else for the customer's latest one. A row keeps the name that it
-// began with, which an upgrade or a new secret may have changed since. It is for Weir's own use.
+// began with, which an upgrade or a new secret may have changed since.
 func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attributes map[string]string) ([]string, error) {
 	current, err := l.Customer(ctx, meter, attributes)
 	if err != nil {

@@ -29,7 +29,7 @@ type indexCache struct {
 }
 
 // Index returns the policies and overrides in force. It is shared, so do not change it, and use
-// its limits but not its periods. It is for Weir's own use.
+// its limits but not its periods.
 func (l *Ledger) Index(ctx context.Context) (*quota.Index, error) {
 	l.index.mu.Lock()
 	defer l.index.mu.Unlock()

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/quota"
@@ -57,14 +56,6 @@ func reported(p *quota.Policy, attributes map[string]string) (customer []string,
 // History lists entries, newest period first.
 func (l *Ledger) History(ctx context.Context, f Filter, r PageRequest) (Page, error) {
 	return l.page(ctx, Query{Filter: f, Order: NewestFirst}, r)
-}
-
-// Top lists the entries nearest their limit. Without f.Period, it lists current periods.
-func (l *Ledger) Top(ctx context.Context, f Filter, r PageRequest) (Page, error) {
-	if f.Period == "" && f.ActiveAt.IsZero() {
-		f.ActiveAt = time.Now()
-	}
-	return l.page(ctx, Query{Filter: f, Order: FullestFirst}, r)
 }
 
 func (l *Ledger) page(ctx context.Context, q Query, r PageRequest) (Page, error) {

@@ -106,6 +106,6 @@ type Query struct {
 	After *Cursor
 	Limit int
 	// NamesOnly lets a store leave out all but the Key, Meter, Customer and Period of each
-	// Account. It is for Weir's own use.
+	// Account.
 	NamesOnly bool
 }

@@ -13,7 +13,7 @@ import (
 // backlogLife is how long the backlog of a node that has stopped is kept.
 const backlogLife = 48 * time.Hour
 
-// Backlogs returns the tracker of unreported usage and gaps. It is for Weir's own use.
+// Backlogs returns the tracker of unreported usage and gaps.
 func (l *Ledger) Backlogs() report.BacklogLedger { return l.gaps }
 
 func (l *Ledger) newTracker() *gaps.Tracker {

@@ -46,7 +46,6 @@ func (l *Ledger) walkSince(ctx context.Context, f Filter, since time.Time, visit
 }
 
 // WalkRunning visits the selected entries of running periods, a page at a time.
-// It is for Weir's own use.
 func (l *Ledger) WalkRunning(ctx context.Context, f Filter, visit func([]Entry) error) error {
 	f.ActiveAt = time.Now()
 	return l.walkSince(ctx, f, f.ActiveAt, visit)

@@ -41,7 +41,7 @@ type Webhook struct {
 	receiver receiver
 }
 
-// Disabled reports whether the receiver has ended all deliveries. It is for Weir's own use.
+// Disabled reports whether the receiver has ended all deliveries.
 func (w *Webhook) Disabled() bool { return w.receiver.isGone() }
 
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.

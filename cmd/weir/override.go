@@ -192,7 +192,7 @@ func (c *call) selectOverrides(ctx context.Context, r *weirv1.ListOverridesReque
 	return nil
 }
 
-// listOverrides reads pages until one is empty, because older coordinators do not say whether there are more.
+// listOverrides reads pages up to a number of overrides.
 func (c *call) listOverrides(ctx context.Context, r *weirv1.ListOverridesRequest, limit int) (*weirv1.ListOverridesResponse, error) {
 	all := &weirv1.ListOverridesResponse{}
 	for len(all.GetOverrides()) < limit {
@@ -202,6 +202,9 @@ func (c *call) listOverrides(ctx context.Context, r *weirv1.ListOverridesRequest
 			return all, err
 		}
 		all.Overrides, all.More = append(all.Overrides, page.GetOverrides()...), page.GetMore()
+		if !all.GetMore() {
+			break
+		}
 		r.After = all.Overrides[len(all.Overrides)-1]
 	}
 	return all, nil

@@ -43,7 +43,7 @@ func joinOverflows(cards map[string]*card) {
 	}
 }
 
-// neededAttributes names what the policies without a balance need to match. An older node gives no balance, and a page has at most maxCards.
+// neededAttributes names what the policies without a balance need to match. A page has at most maxCards.
 func neededAttributes(policies *catalogue, attributes map[string]string, cards map[string]*card) (needed []string) {
 	for p, missing := range policies.index.Unchecked(attributes) {
 		if k := cards[p.ID]; k != nil && (k.Decision != nil || k.Policy.Unlimited) {

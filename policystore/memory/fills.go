@@ -8,7 +8,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Fills returns the generations of filled rate limits. It is for Weir's own use.
+// Fills returns the generations of filled rate limits.
 func (b *Backend) Fills() fill.Rows { return fills{b} }
 
 type fillRow struct {

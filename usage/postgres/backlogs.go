@@ -13,7 +13,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 )
 
-// Backlogs returns the store of the nodes' backlogs. It is for Weir's own use.
+// Backlogs returns the store of the nodes' backlogs.
 func (s *Store) Backlogs() report.BacklogStore { return backlogs{s.pool} }
 
 // backlogs is a report.BacklogStore.

@@ -759,7 +759,7 @@ type SetOverrideResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Warnings about the parts of the change that do not apply at once.
 	Warnings []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Filled confirms fill, which coordinators up to release 0.3.0 do not know.
+	// Filled confirms fill.
 	Filled bool `protobuf:"varint,2,opt,name=filled,proto3" json:"filled,omitempty"`
 	// Expires is the time that period_end stands for.
 	Expires       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires,proto3" json:"expires,omitempty"`
@@ -1418,13 +1418,13 @@ type NodeStatus struct {
 	Alive *bool `protobuf:"varint,3,opt,name=alive,proto3,oneof" json:"alive,omitempty"`
 	// Last report of demand.
 	LastReport *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_report,json=lastReport,proto3" json:"last_report,omitempty"`
-	// Version of a live node; empty when it is too old to announce one.
+	// Version of a live node.
 	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
 	// URL at which other nodes reach a live node.
 	Url string `protobuf:"bytes,6,opt,name=url,proto3" json:"url,omitempty"`
 	// Unsupported policies need a newer version. The node does not enforce them.
 	UnsupportedPolicies []string `protobuf:"bytes,7,rep,name=unsupported_policies,json=unsupportedPolicies,proto3" json:"unsupported_policies,omitempty"`
-	// Redis shards of a live node, by address; empty when it does not answer or is too old to report them.
+	// Redis shards of a live node, by address; empty when it does not answer.
 	RedisShards   []*RedisShard `protobuf:"bytes,8,rep,name=redis_shards,json=redisShards,proto3" json:"redis_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -84,7 +84,7 @@ func (n *Node) seedOf(url string, installation *follow.Installation) gossip.Seed
 
 		seed, err := coordinator.GetSeed(ctx, &internalv1.GetSeedRequest{})
 		if wire.IsUnimplemented(err) {
-			err = errors.New("is too old to supply a seed; upgrade it, or set --join")
+			err = errors.New("supplies no seed; set --coordinator to a coordinator of this release or the last one, or set --join")
 		}
 		if err != nil {
 			return "", fmt.Errorf("coordinator %s: %w", url, err)

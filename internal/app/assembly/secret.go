@@ -38,7 +38,7 @@ func (l *Loaded) VerifySecret(ctx context.Context) error {
 // HasPolicies reports whether the node can start from its snapshot.
 func (l *Loaded) HasPolicies() bool { return l.snapshot.Set.Revision > 0 }
 
-// secretAccepted answers a member's probe. Older coordinators also verify the secret first.
+// secretAccepted answers a member's probe. Coordinators verify the secret before the method.
 const secretAccepted = http.StatusMethodNotAllowed
 
 // probeAsMember calls a procedure for members with GET, so that the procedure does not run.

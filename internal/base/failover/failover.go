@@ -13,7 +13,7 @@ import (
 const Timeout = 5 * time.Second
 
 // List stays with one coordinator until a call fails or FailBack moves it. Each kind of call has its own,
-// because an old coordinator serves only some kinds. It is safe for concurrent use.
+// because a coordinator of the last release may serve only some kinds. It is safe for concurrent use.
 type List struct {
 	URLs    []string
 	current atomic.Int64 // index into URLs

@@ -90,7 +90,7 @@ func (r *Reader) Read(ctx context.Context, q Query) (Balance, error) {
 	return b, r.nameMeters(ctx, b.Limits)
 }
 
-// nameMeters is not left to the node, which may be too old for it.
+// nameMeters adds the meter of each quota.
 func (r *Reader) nameMeters(ctx context.Context, limits []*weirv1.LimitBalance) error {
 	set, err := r.Names.Policies(ctx)
 	for _, l := range limits {

@@ -11,7 +11,7 @@ import (
 // shardsWait bounds how long a silent node delays a status. Nodes answer from memory.
 const shardsWait = 2 * time.Second
 
-// RedisShards returns the state of each live node's Redis, by the node's URL. It is empty for a node that is silent or too old.
+// RedisShards returns the state of each live node's Redis, by the node's URL. It is empty for a silent node.
 func (f Fleet) RedisShards(ctx context.Context) map[string][]*weirv1.RedisShard {
 	ctx, cancel := context.WithTimeout(ctx, shardsWait)
 	defer cancel()

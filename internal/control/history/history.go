@@ -3,9 +3,8 @@
 //
 // A policy has rows only while it has traffic. The region's total has a row for every reported
 // step, which tells zero from a hole. Each report names the other nodes of its region, and a
-// minute is complete once all of them have reported. A node that crashes, or is too old to
-// report, therefore leaves its minutes partial. All state is in the store, so a node may report
-// to any coordinator.
+// minute is complete once all of them have reported. A node that crashes therefore leaves its
+// minutes partial. All state is in the store, so a node may report to any coordinator.
 package history
 
 import (

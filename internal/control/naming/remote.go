@@ -90,15 +90,18 @@ func Nodes(view func() *regional.View, client *http.Client, except string) Sourc
 	}
 }
 
-// askNode returns an answer for each identifier, or for the first ones and an error. A node of 0.3.0 answers one in each call.
-func askNode(ctx context.Context, node weirv1connect.NameServiceClient, identifiers []string) (answers []*weirv1.RecallResponse, err error) {
-	for len(answers) < len(identifiers) {
-		rest := identifiers[len(answers):]
-		r, err := node.Recall(ctx, &weirv1.RecallRequest{Identifier: rest[0], Others: rest[1:]})
-		if err != nil {
-			return answers, err
-		}
-		answers = append(append(answers, r), r.GetOthers()...)
+// askNode returns an answer for each identifier.
+func askNode(ctx context.Context, node weirv1connect.NameServiceClient, identifiers []string) ([]*weirv1.RecallResponse, error) {
+	if len(identifiers) == 0 {
+		return nil, nil
 	}
-	return answers[:len(identifiers)], nil
+
+	r, err := node.Recall(ctx, &weirv1.RecallRequest{Identifier: identifiers[0], Others: identifiers[1:]})
+	if err != nil {
+		return nil, err
+	}
+	if len(r.GetOthers()) != len(identifiers)-1 {
+		return nil, errors.New("the answer is incomplete")
+	}
+	return append([]*weirv1.RecallResponse{r}, r.GetOthers()...), nil
 }

@@ -32,15 +32,15 @@ type topCursor struct {
 	Listed *usage.Cursor `json:"listed,omitempty"`
 }
 
-// Top is Ledger.Top, with the limit in force for running periods.
+// Top lists the fullest entries first, with the limit in force for running periods.
 func (b *Book) Top(ctx context.Context, f usage.Filter, r usage.PageRequest) (usage.Page, error) {
 	var at topCursor
 	size, err := paging.Size("pageSize", r.Size)
 	if err := cmp.Or(err, paging.ReadToken(r.Token, &at)); err != nil {
 		return usage.Page{}, err
 	}
-	if r.Token != "" && at == (topCursor{}) { // an older coordinator began the list
-		return b.Ledger.Top(ctx, f, r)
+	if r.Token != "" && at == (topCursor{}) { // a token of another list
+		return usage.Page{}, paging.ErrToken
 	}
 	if _, err := b.Ledger.History(ctx, f, usage.PageRequest{Size: 1}); err != nil { // checks the filter
 		return usage.Page{}, err

@@ -18,7 +18,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// denialReporter hands a node's denials to the first coordinator that takes them. An older one takes none.
+// denialReporter hands a node's denials to the first coordinator that takes them.
 type denialReporter struct {
 	tally        *denials.Tally
 	client       *http.Client

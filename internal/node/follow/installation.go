@@ -80,7 +80,7 @@ func (i *Installation) expected() wire.InstallationError {
 	return wire.InstallationError{Node: cmp.Or(i.id, i.redis), Unsettled: i.id == "" && time.Since(i.redisSince) < i.Grace}
 }
 
-// Verify refuses a database of another installation. An older coordinator names none.
+// Verify refuses a database of another installation. weir dev names none.
 func (i *Installation) Verify(database string) error {
 	ids := i.expected()
 	ids.Database = database

@@ -8,7 +8,7 @@ import (
 )
 
 // Regions returns the region list, from a coordinator or the snapshot. It is empty on a
-// node that runs from a file or has only followed older coordinators.
+// node that runs from a file or has yet to follow a coordinator.
 func (f *Follower) Regions() quota.RegionList { return f.Limiter.Regions() }
 
 // takeRegions puts a coordinator's list into force.

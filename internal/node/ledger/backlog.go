@@ -24,8 +24,6 @@ type teller struct {
 	// heard is when a coordinator last took a backlog of this run, and livesHeard says that it named lives.
 	heard      time.Time
 	livesHeard bool
-	// untold spans the losses that no coordinator has heard of, and dropped those that a coordinator of 0.5.0 has ignored.
-	untold, dropped report.Span
 	// tookOver is when the node last took corrections from another.
 	tookOver time.Time
 	// scanCanWait was the reply.
@@ -40,7 +38,6 @@ func (t *teller) look(node string, backlog func() report.Backlog) *weirv1.UsageB
 	defer t.mu.Unlock()
 	now, known := time.Now(), t.run.Lives
 	t.run.Node, t.run.Backlog = node, backlog()
-	t.run.Dropped = t.run.Dropped.Union(t.dropped)
 	t.run.TookOver = !t.run.Queued.IsZero() && t.run.Queued.Before(t.tookOver)
 	if report.LifeEnded(known, t.run.Lives) {
 		t.run.LifeEnded = now
@@ -60,7 +57,6 @@ func (t *teller) lose(cause report.Cause, since time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	t.untold = t.untold.Union(report.Span{From: since, Until: now})
 	t.run.RedisFailed = now
 	// The coordinators' clock is known only to within the time of a reply.
 	lost := report.Loss{Cause: cause, Span: report.Span{From: t.inLedgerTimeLocked(since), Until: t.inLedgerTimeLocked(now).Add(time.Second)}}
@@ -98,11 +94,6 @@ func (t *teller) replied(told *weirv1.UsageBacklog, response *weirv1.ReportUsage
 		return
 	}
 	t.heard, t.livesHeard, t.scanCanWait = time.Now(), len(told.GetLives()) > 0, response.GetScanCanWait()
-	if !response.GetTakesLosses() && !t.untold.Until.IsZero() { // it takes a drop during a failure of Redis for a gap
-		t.dropped = t.dropped.Union(report.Span{From: t.untold.From, Until: t.heard})
-		t.run.RedisFailed = t.heard
-	}
-	t.untold = report.Span{}
 }
 
 func (t *teller) lastHeard() (at time.Time, withLives bool) {

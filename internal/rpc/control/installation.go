@@ -12,7 +12,7 @@ import (
 // identifyTimeout bounds the wait for the database's id.
 const identifyTimeout = 10 * time.Second
 
-// ownNodes returns a wrapper of a service for nodes, which refuses those of another installation. Older nodes name none.
+// ownNodes returns a wrapper of a service for nodes, which refuses those of another installation. A new node names none.
 // It reads the id for each call, since an address can lead to another database at any time.
 func ownNodes(store installation.Store) func(path string, service http.Handler) (string, http.Handler) {
 	verify := func(ctx context.Context, call, answer http.Header) error {

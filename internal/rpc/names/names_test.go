@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/naming"
@@ -25,13 +24,6 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// olderNode is a node of 0.3.0.
-type olderNode struct{ names.Service }
-
-func (n olderNode) Recall(ctx context.Context, r *weirv1.RecallRequest) (*weirv1.RecallResponse, error) {
-	return n.Service.Recall(ctx, &weirv1.RecallRequest{Identifier: r.GetIdentifier()})
-}
-
 // cluster is a coordinator's resolver, with one overridden customer and a node whose directory has the customers c0, c1 and so on.
 type cluster struct {
 	naming.Resolver
@@ -39,7 +31,7 @@ type cluster struct {
 	passes atomic.Int64
 }
 
-func newCluster(tb testing.TB, customers int, older bool) *cluster {
+func newCluster(tb testing.TB, customers int) *cluster {
 	tb.Helper()
 	policies, err := quota.Parse([]byte(`policies:
   - { id: api, key: customer, limit: 5/min, onStoreFailure: open }
@@ -62,9 +54,6 @@ func newCluster(tb testing.TB, customers int, older bool) *cluster {
 		return own.Recall(ctx, identifiers)
 	}}
 	_, handler := weirv1connect.NewNameServiceHandler(service)
-	if older {
-		_, handler = weirv1connect.NewNameServiceHandler(olderNode{service})
-	}
 	node := httptest.NewServer(handler)
 	tb.Cleanup(node.Close)
 	view := regional.NewView([]regional.Member{{Name: "n1", Region: "a", URL: node.URL}})
@@ -82,23 +71,21 @@ func unknownDigests(n int) (arguments []string, attributes map[string]string) {
 }
 
 func TestManyIdentifiersTakeOnePass(t *testing.T) {
-	for older, passes := range map[bool]int64{false: 1, true: 63} {
-		c := newCluster(t, 10, older)
-		limit, _ := c.index.Limit("api", map[string]string{"customer": "c7"})
-		arguments, want := unknownDigests(61)
-		arguments = append(arguments, "email="+keyhash.Digest("c3@example.com"), "apiKey="+keyhash.Digest("key-c7"), "customer="+keyhash.Digest("overridden"))
-		want["email"], want["apiKey"], want["customer"] = "c3@example.com", keyhash.Of("key-c7").Hex(), "overridden"
-		name, err := c.ResolvePartly(t.Context(), "", arguments)
-		require.NoError(t, err)
-		assert.Equal(t, want, name.Attributes)
-		assert.Equal(t, passes, c.passes.Swap(0))
+	c := newCluster(t, 10)
+	limit, _ := c.index.Limit("api", map[string]string{"customer": "c7"})
+	arguments, want := unknownDigests(61)
+	arguments = append(arguments, "email="+keyhash.Digest("c3@example.com"), "apiKey="+keyhash.Digest("key-c7"), "customer="+keyhash.Digest("overridden"))
+	want["email"], want["apiKey"], want["customer"] = "c3@example.com", keyhash.Of("key-c7").Hex(), "overridden"
+	name, err := c.ResolvePartly(t.Context(), "", arguments)
+	require.NoError(t, err)
+	assert.Equal(t, want, name.Attributes)
+	assert.EqualValues(t, 1, c.passes.Swap(0))
 
-		name, err = c.ResolvePartly(t.Context(), "", []string{arguments[0], limit.Key})
-		require.NoError(t, err)
-		assert.Equal(t, "c7", name.Attributes["customer"])
-	}
+	name, err = c.ResolvePartly(t.Context(), "", []string{arguments[0], limit.Key})
+	require.NoError(t, err)
+	assert.Equal(t, "c7", name.Attributes["customer"])
 
-	c := newCluster(t, 10, false)
+	c = newCluster(t, 10)
 	_, attributes := unknownDigests(3)
 	attributes["a2"] = keyhash.Digest("c5")
 	revealed, err := c.Reveal(t.Context(), attributes)
@@ -108,7 +95,7 @@ func TestManyIdentifiersTakeOnePass(t *testing.T) {
 }
 
 func BenchmarkUnknownDigests(b *testing.B) {
-	c := newCluster(b, 100_000, false)
+	c := newCluster(b, 100_000)
 	for _, n := range []int{1, 64} {
 		b.Run(strconv.Itoa(n), func(b *testing.B) {
 			arguments, _ := unknownDigests(n)

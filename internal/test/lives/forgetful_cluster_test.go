@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
@@ -46,8 +45,6 @@ type forgetfulCluster struct {
 	// ledgerDown refuses calls, and hangsUntil holds them before the handler, as the check of the installation does.
 	ledgerDown atomic.Bool
 	hangsUntil atomic.Int64
-	// ignoresLosses has the coordinator read and answer only the fields of 0.5.0.
-	ignoresLosses atomic.Bool
 	// redisIsFull has a Redis that is down still answer what is no script.
 	redisIsFull     atomic.Bool
 	rejected        atomic.Pointer[rejection]
@@ -142,7 +139,7 @@ func (c *forgetfulCluster) setCoordinatorDown(down bool) {
 		c.others.Usage = c.rows
 		c.ledger = control.New(control.Config{Rows: c.others, Regions: link{cluster: &c.cluster}}).Ledger
 		c.backlogs().UseNodes(c.liveNodes)
-		service := ledgerService{services.Ledger{Ledger: c.ledger}, &c.ignoresLosses}
+		service := services.Ledger{Ledger: c.ledger}
 		_, handler := service.NotingStaleFiles(c.needingTheDatabase(weirv1connect.NewLedgerServiceHandler(service)))
 		c.handler.Store(&handler)
 		c.stopLedger = inBackground(c.ledger.Run)
@@ -158,21 +155,6 @@ func (c *forgetfulCluster) needingTheDatabase(path string, service http.Handler)
 		}
 		service.ServeHTTP(w, r)
 	})
-}
-
-type ledgerService struct {
-	services.Ledger
-	older *atomic.Bool
-}
-
-func (s ledgerService) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {
-	older := s.older.Load()
-	if older && r.Backlog != nil {
-		r.Backlog.Saved, r.Backlog.Losses = false, nil
-	}
-	response, err := s.Ledger.ReportUsage(ctx, r)
-	response.TakesLosses = response.GetTakesLosses() && !older
-	return response, err
 }
 
 func (c *forgetfulCluster) backlogs() report.BacklogLedger {

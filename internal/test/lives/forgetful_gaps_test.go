@@ -300,20 +300,16 @@ func TestHeldUsageIsBilledAlthoughRedisRejectsItsReplay(t *testing.T) {
 	})
 }
 
-func TestAKnownLossOutlastsARestoreAndAnOlderCoordinator(t *testing.T) {
-	for _, older := range []bool{true, false} {
-		liveForgetfully(t, 1, func(l *forgetfulLife) {
-			backup := l.rows.dump(l.t.Context())
-			l.ignoresLosses.Store(older)
-			l.rejected.Store(&rejection{"us", "take", errRejected})
-			l.use(l.hosts["us"][0], "acme", 50)
-			l.rejected.Store(nil)
-			time.Sleep(2 * scanTime)
-			require.Len(l.t, l.gaps(), 1)
-			if !older {
-				l.restore(backup)
-				l.requireGap("us", report.RedisError)
-			}
-		})
-	}
+func TestAKnownLossOutlastsARestore(t *testing.T) {
+	liveForgetfully(t, 1, func(l *forgetfulLife) {
+		backup := l.rows.dump(l.t.Context())
+		l.rejected.Store(&rejection{"us", "take", errRejected})
+		l.use(l.hosts["us"][0], "acme", 50)
+		l.rejected.Store(nil)
+		time.Sleep(2 * scanTime)
+		require.Len(l.t, l.gaps(), 1)
+
+		l.restore(backup)
+		l.requireGap("us", report.RedisError)
+	})
 }

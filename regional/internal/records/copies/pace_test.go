@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
@@ -39,18 +38,7 @@ func (q queuedRows) Load(ctx context.Context, keys []string) (map[string]usage.E
 }
 
 // coordinator is the ledger's service, and the transport to it.
-type coordinator struct {
-	services.Ledger
-	older bool
-}
-
-func (c coordinator) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {
-	response, err := c.Ledger.ReportUsage(ctx, r)
-	if c.older {
-		response.OtherRecords = 0
-	}
-	return response, err
-}
+type coordinator struct{ services.Ledger }
 
 func (c coordinator) RoundTrip(r *http.Request) (*http.Response, error) {
 	_, handler := weirv1connect.NewLedgerServiceHandler(c)
@@ -80,15 +68,12 @@ func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes           int
 		perRecord, lock time.Duration
-		older           bool
 		// least and most bound each node's smallest size after a worker's second report. It starts at 125.
 		least, most int
 	}{
 		"a queue":                       {nodes: 12, perRecord: ms, least: 125, most: 125},
-		"a queue, older coordinator":    {nodes: 12, perRecord: ms, older: true, least: 8, most: 50},
 		"a queue near the timeout":      {nodes: 12, perRecord: 4 * ms, least: 40, most: 100},
 		"a lock":                        {nodes: 2, perRecord: ms / 10, lock: 10 * time.Second, least: 125, most: 125},
-		"a lock, older coordinator":     {nodes: 2, perRecord: ms / 10, lock: 10 * time.Second, older: true, least: 125, most: 125},
 		"slow work":                     {nodes: 2, perRecord: 15 * ms, least: 20, most: 50},
 		"slow work, beyond the timeout": {nodes: 1, perRecord: 200 * ms, least: 8, most: 8},
 	} {
@@ -97,7 +82,7 @@ func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
 				queued := queuedRows{Memory: usage.NewMemory(), turn: make(chan struct{}, 1), perRecord: c.perRecord}
 				rows := control.InMemory()
 				rows.Usage = queued
-				service := coordinator{services.Ledger{Ledger: control.New(control.Config{Rows: rows}).Ledger}, c.older}
+				service := coordinator{services.Ledger{Ledger: control.New(control.Config{Rows: rows}).Ledger}}
 				client := ledger.NewClient(&http.Client{Transport: service}, []string{"http://coordinator"})
 				queued.turn <- struct{}{}
 				time.AfterFunc(c.lock, func() { <-queued.turn })
