@@ -107,7 +107,8 @@ func BenchmarkCheckScripts(b *testing.B) {
 		_, err := store.UpdateRecord(b.Context(), quota.Update{Account: record(i).Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
 		require.NoError(b, err)
 	}
-	reports, accounts := store.Extras().Reports, make([]quota.Account, keys)
+	reports := store.Extras().Reports
+	accounts := make([]quota.Account, keys)
 	for i := range accounts {
 		accounts[i] = record(i).Quota.Account
 	}

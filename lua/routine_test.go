@@ -23,7 +23,8 @@ func quotaEntry(key string, limit, cost int64) quota.Entry {
 
 func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 	store, _ := standalone(t)
-	reports, account := store.Extras().Reports, quotaEntry("rl:{k}:m", 1000, 1).Quota.Account
+	reports := store.Extras().Reports
+	account := quotaEntry("rl:{k}:m", 1000, 1).Quota.Account
 	check := func() mark.Charge {
 		marks := take(t, store, quotaEntry("rl:{k}:m", 1000, 1)).Receipt.Marks
 		require.Regexp(t, `^a@\d+$`, marks.Writer)

@@ -61,7 +61,8 @@ func (s *Store) Advance(ctx context.Context, c *Cursor) (continuous bool, err er
 	if c.ID != "" && c.ID != head.ID {
 		lost, kept, err := s.rows.Lost(ctx, c.Position)
 		if err == nil && lost {
-			continuous, err = false, s.recordRestore(ctx, c.Position, kept)
+			continuous = false
+			err = s.recordRestore(ctx, c.Position, kept)
 		}
 		if err != nil {
 			return false, err

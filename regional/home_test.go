@@ -160,7 +160,8 @@ func TestACustomerInSeveralRegionsWaitsNoMoreThanWithDividedBuckets(t *testing.T
 					}
 					assert.Zero(t, chaos.Judge(c.limit, answers).Wrong)
 					later := chaos.Count(answers[6*c.burst:])
-					waited[divided], checks = later.Waited, later.Checks
+					waited[divided] = later.Waited
+					checks = later.Checks
 				})
 			}
 			assert.LessOrEqual(t, waited[0], waited[1]+checks/100)

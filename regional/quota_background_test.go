@@ -83,7 +83,8 @@ func (s *slowScans) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
 
 func TestALargeStoreIsRarelyScannedUnlessANodeHasCrashed(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		l, store := &advisingLedger{ledger: &ledger{}}, &slowScans{Memory: regional.NewMemory()}
+		l := &advisingLedger{ledger: &ledger{}}
+		store := &slowScans{Memory: regional.NewMemory()}
 		node := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: l})
 		defer node.Close()
 		node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(10, ""))}, nil))

@@ -100,7 +100,7 @@ func typed(t *testing.T, args []string) (stdout, rest string) {
 func startServer(t *testing.T) string {
 	t.Helper()
 	view := regional.NewView([]regional.Member{{Name: "n1", Region: "us-east", Features: wire.Features()}})
-	stores := control.New(control.Config{Rows: control.InMemory(), Fleet: fleet.Fleet{View: func() *regional.View { return view }}})
+	stores := control.New(control.Config{Rows: control.InMemory(), Fleet: fleet.Fleet{View: func() *regional.View { return view }, Client: &http.Client{}}})
 	store, shares := stores.Policies.Store, stores.Topology.Shares
 	limiter := regional.New(regional.Config{
 		Region: "us-east", Node: "n1", Store: regional.NewMemory(),

@@ -31,7 +31,8 @@ func (f Fleet) Sample(ctx context.Context, seconds int32) (s Sample) {
 		r, err := node.SampleKeys(ctx, &weirv1.SampleKeysRequest{Seconds: seconds})
 		mu.Lock()
 		defer mu.Unlock()
-		s.Keys, s.Subjects = append(s.Keys, r.GetKeys()...), append(s.Subjects, r.GetSubjects()...)
+		s.Keys = append(s.Keys, r.GetKeys()...)
+		s.Subjects = append(s.Subjects, r.GetSubjects()...)
 		return err
 	})
 	return Sample{SumHotSpots(s.Keys), wire.SumSubjects(s.Subjects), missing}

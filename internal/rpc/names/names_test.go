@@ -75,7 +75,9 @@ func TestManyIdentifiersTakeOnePass(t *testing.T) {
 	limit, _ := c.index.Limit("api", map[string]string{"customer": "c7"})
 	arguments, want := unknownDigests(61)
 	arguments = append(arguments, "email="+keyhash.Digest("c3@example.com"), "apiKey="+keyhash.Digest("key-c7"), "customer="+keyhash.Digest("overridden"))
-	want["email"], want["apiKey"], want["customer"] = "c3@example.com", keyhash.Of("key-c7").Hex(), "overridden"
+	want["email"] = "c3@example.com"
+	want["apiKey"] = keyhash.Of("key-c7").Hex()
+	want["customer"] = "overridden"
 	name, err := c.ResolvePartly(t.Context(), "", arguments)
 	require.NoError(t, err)
 	assert.Equal(t, want, name.Attributes)

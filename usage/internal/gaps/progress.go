@@ -76,7 +76,8 @@ func (t *Tracker) CompleteUntil(ctx context.Context) (time.Time, error) {
 func (t *Tracker) progress(states map[string]quota.RegionState, checkpoints map[string]time.Time, told map[string]runs, live []report.LiveNode) (all []progress) {
 	for _, region := range slices.Sorted(maps.Keys(states)) {
 		nodes := slices.DeleteFunc(slices.Clone(live), func(n report.LiveNode) bool { return n.Region != region })
-		p, waits := progress{region: region, until: checkpoints[region], silent: true, unlisted: len(nodes) == 0}, false
+		p := progress{region: region, until: checkpoints[region], silent: true, unlisted: len(nodes) == 0}
+		waits := false
 		if rs := told[region]; !rs.heard().IsZero() {
 			p, waits = progressOf(rs, nodes)
 		} else if p.until.IsZero() && t.witness.live == nil { // without gossip, nobody can be awaited
