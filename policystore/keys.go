@@ -16,6 +16,9 @@ import (
 // keyingLead lets all nodes hear of the current keys before a quota's period can start with them.
 const keyingLead = time.Minute
 
+// revisionsWithFormerKeys bounds the search for deleted quotas, which a change of the policies may have to wait for.
+const revisionsWithFormerKeys = 1000
+
 // keyAdoption is how far AdoptKeys has come.
 type keyAdoption struct {
 	// supported is nil without GateKeys.
@@ -42,23 +45,47 @@ func (r Revision) keyed(policies []quota.Policy) []quota.Policy {
 	return quota.Set{Policies: policies}.WithKeying(r.keying()).Policies
 }
 
-// startKeys makes a revision the first one with the current keys. policies are those that had the former ones.
-func (r Revision) startKeys(policies []quota.Policy) Revision {
-	text, _ := json.Marshal(quota.Set{Policies: policies}.KeyingFrom(r.Time.Add(keyingLead))) //nolint:errchkjson // the year is valid
-	r.Keying = string(text)
-	return r
+// startKeys makes the next revision the first one with the current keys.
+func (s *Store) startKeys(ctx context.Context, next Revision) (Revision, error) {
+	former, err := s.latestQuotas(ctx, next.Number-1)
+	if err != nil {
+		return next, err
+	}
+
+	next.Time = now()
+	text, err := json.Marshal(quota.Set{Policies: former}.KeyingFrom(next.Time.Add(keyingLead)))
+	next.Keying = string(text)
+	return next, err
+}
+
+// latestQuotas returns each meter's quotas as they last were. Usage and credits outlast the deletion of a quota.
+func (s *Store) latestQuotas(ctx context.Context, newest int64) (quotas []quota.Policy, _ error) {
+	lastSeen := map[string]int64{}
+	for revision := newest; revision > max(0, newest-revisionsWithFormerKeys); revision-- {
+		_, policies, err := s.Get(ctx, revision)
+		if err != nil {
+			return nil, err
+		}
+		for i := range policies {
+			if p := &policies[i]; p.Algorithm == quota.Quota && lastSeen[p.MeterName()] <= revision {
+				lastSeen[p.MeterName()] = revision
+				quotas = append(quotas, *p)
+			}
+		}
+	}
+	return quotas, nil
 }
 
 func waits(p quota.Policy) bool { return p.Former.Waiting() }
 
-// nextRevision returns the revision that a change makes, and its policies. It starts the
-// current keys if that changes nothing for an existing policy, as in a new installation.
-func (s *Store) nextRevision(newest Revision, c Change, before, after []quota.Policy) (Revision, []quota.Policy) {
+// nextRevision returns the revision that a change makes. It starts the current keys
+// if that changes nothing for an existing policy, as in a new installation.
+func (s *Store) nextRevision(ctx context.Context, newest Revision, c Change, before []quota.Policy) (Revision, error) {
 	next := Revision{Number: newest.Number + 1, Author: c.Author, Message: c.Message, Time: now(), Keying: newest.Keying}
 	if newest.Keying == "" && !slices.ContainsFunc(before, waits) && s.keys.ready() {
-		next = next.startKeys(nil)
+		return s.startKeys(ctx, next)
 	}
-	return next, next.keyed(after)
+	return next, nil
 }
 
 // AdoptKeys seals the secrets in stored overrides, and starts the current keys with a revision of their own. It does
@@ -84,10 +111,12 @@ func (s *Store) AdoptKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := Revision{Number: newest.Number + 1, Author: "weir", Message: "all servers have the new defaults for keys and routes", Time: now()}
-	err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
-		return nil, rows.AddRevision(ctx, next.startKeys(policies), text)
-	})
+	next, err := s.startKeys(ctx, Revision{Number: newest.Number + 1, Author: "weir", Message: "all servers have the new defaults for keys and routes"})
+	if err != nil {
+		return err
+	}
+
+	err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return nil, rows.AddRevision(ctx, next, text) })
 	if errors.Is(err, quota.ErrConflict) { // somebody was faster; the next call looks at their revision
 		return nil
 	}

@@ -155,7 +155,11 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 		if err != nil {
 			return Applied{}, err
 		}
-		next, after := s.nextRevision(newest, c, before, after)
+		next, err := s.nextRevision(ctx, newest, c, before)
+		if err != nil {
+			return Applied{}, err
+		}
+		after = next.keyed(after)
 		was, is := differing(before, after)
 		entries, err := policyEntries(next, was, is)
 		if err == nil {

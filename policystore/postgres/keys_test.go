@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -154,4 +155,40 @@ func TestNoOverrideOfAnEarlierReleaseKeepsItsSecret(t *testing.T) {
 	assert.EqualValues(t, 7, s.limit(t, "api", "apiKey", rawKey).Capacity, "the policy is back")
 	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: "pages", Key: key}))
 	assert.Empty(t, s.find(t, policystore.OverrideQuery{Policy: "pages"}))
+}
+
+func TestAQuotaThatIsDeletedDuringTheUpgradeKeepsItsBalances(t *testing.T) {
+	policies := func(id, fields string) []quota.Policy {
+		parsed, err := quota.Parse([]byte("- { id: " + id + ", key: ip, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: closed" + fields + " }"))
+		require.NoError(t, err)
+		return parsed
+	}
+
+	for name, deleted := range map[string][]string{
+		"the coordinator starts the keys": {"credits"},
+		"the next change starts the keys": {"credits", "api", "address"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newKeyedStore(t, memory.New())
+			change := func(c policystore.Change) {
+				_, err := s.Apply(t.Context(), c)
+				require.NoError(t, err)
+			}
+			key := func(policy, address string) string { return s.limit(t, policy, "ip", address).Key }
+
+			change(policystore.Change{Policies: slices.Concat(policies("credits", ""), policies("networks", ""))})
+			change(policystore.Change{Policies: policies("networks", ", ipv6Prefix: 64")})
+			credits := key("credits", "2001:db8::1")
+			networks := key("networks", "2001:db8::1")
+			change(policystore.Change{Delete: append(deleted, "networks")})
+
+			s.older = nil
+			require.NoError(t, s.AdoptKeys(t.Context()))
+			change(policystore.Change{Policies: slices.Concat(policies("credits", ""), policies("networks", ""), policies("new", ""))})
+
+			assert.Equal(t, credits, key("credits", "2001:db8::1"))
+			assert.Equal(t, networks, key("networks", "2001:db8::1"), "its last version counts")
+			assert.Equal(t, key("new", "2001:db8::1"), key("new", "2001:db8::2"))
+		})
+	}
 }
