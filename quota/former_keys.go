@@ -31,7 +31,7 @@ func (s Set) WithKeying(state keying.State) Set {
 func (p *Policy) AsWritten() Policy {
 	written := *p
 	written.Former = keying.Former{}
-	written.meterNamesHead = false
+	written.MeterNamesHead = false
 	return written
 }
 

@@ -114,8 +114,8 @@ type Policy struct {
 	Unreadable *Unreadable `yaml:"-" json:"-"`
 	// Former is set by Set.WithKeying. It is for Weir's own use.
 	Former keying.Former `yaml:"-" json:"-"`
-	// meterNamesHead is set by markHeadMeters.
-	meterNamesHead bool
+	// MeterNamesHead says that a quota on the same meter matches HEAD by name. It is for Weir's own use.
+	MeterNamesHead bool `yaml:"-" json:"-"`
 }
 
 // Shared says that the regions divide one limit. A policy that is not known yet is taken for one.

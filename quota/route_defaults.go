@@ -46,7 +46,7 @@ func cutMethod(pattern, method string) (rest string, found bool) {
 }
 
 // countsHeadApart reports whether HEAD and GET have different keys.
-func (p *Policy) countsHeadApart() bool { return p.meterNamesHead || p.namesHead() }
+func (p *Policy) countsHeadApart() bool { return p.MeterNamesHead || p.namesHead() }
 
 // markHeadMeters makes all quotas of a meter count HEAD apart if one does. A request would otherwise be billed in two records.
 func markHeadMeters(policies []Policy) {
@@ -59,7 +59,7 @@ func markHeadMeters(policies []Policy) {
 
 	for i := range policies {
 		if p := &policies[i]; p.Algorithm == Quota && meters[p.MeterName()] {
-			p.meterNamesHead = true
+			p.MeterNamesHead = true
 		}
 	}
 }
