@@ -31,21 +31,34 @@ func (s State) demandBounds(v View, interval time.Duration) demandBounds {
 	return demandBounds{living: s.Demand(v.Living), departed: s.Demand(departed)}
 }
 
-// of returns a policy's demand by region. Within its bounds, each region has the demand that
-// explains its share best, so that a doubt moves nothing.
-func (b demandBounds) of(policy string, shares map[string]float64) map[string]float64 {
-	living := b.living[policy]
+// of returns a policy's demand by region. Within the bounds, it is the demand that is closest to
+// calling for the present shares, so that a doubt moves nothing. distance measures that.
+func (b demandBounds) of(policy string, shares map[string]float64, distance func(demand map[string]float64) float64) map[string]float64 {
+	best := b.living[policy]
 	if len(b.departed[policy]) == 0 {
-		return living
+		return best
 	}
 
+	// A region's demand and share imply the total, unless that share is the least that any region gets.
+	for _, region := range slices.Sorted(maps.Keys(shares)) {
+		if shares[region] == 0 {
+			continue
+		}
+		if demand := b.within(policy, shares, b.living[policy][region]/shares[region]); distance(demand) < distance(best) {
+			best = demand
+		}
+	}
+	return best
+}
+
+// within gives each region its share of a total demand, as far as its bounds allow.
+func (b demandBounds) within(policy string, shares map[string]float64, total float64) map[string]float64 {
+	living := b.living[policy]
 	demand := map[string]float64{}
 	maps.Copy(demand, living)
+
 	for region, doubt := range b.departed[policy] {
-		if share := shares[region]; share < 1 {
-			explaining := (sum(living) - living[region]) * share / (1 - share)
-			demand[region] = min(max(explaining, living[region]), living[region]+doubt)
-		}
+		demand[region] = min(max(shares[region]*total, living[region]), living[region]+doubt)
 	}
 	return demand
 }

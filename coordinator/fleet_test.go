@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/internal/model/share"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/splitter"
 )
 
 // fleet is nodes that serve their region's traffic in equal parts, around a coordinator as Weir runs it.
@@ -162,29 +163,41 @@ func TestEveryStepOfARunningCoordinatorIsSmallAndHeard(t *testing.T) {
 }
 
 func TestADeployMovesNoShare(t *testing.T) {
-	for name, overlap := range map[string]time.Duration{"the old node stops first": -20 * time.Second, "the new one starts first": 10 * time.Second} {
-		for _, phase := range []time.Duration{time.Second, 25 * time.Second, 59 * time.Second} {
-			t.Run(fmt.Sprintf("%s, %s after a report", name, phase), func(t *testing.T) {
-				runFleet(t, "limit: 300/day", func(f *fleet) {
-					f.traffic = map[string]float64{"ap": 20, "eu": 20, "us": 60}
-					f.pass(10*time.Minute + phase)
-					f.onMove = func(_, after map[string]float64) { assert.InDelta(f, 0.6, after["us"], 0.03) }
+	for _, traffic := range []map[string]float64{
+		{"ap": 20, "eu": 20, "us": 60},
+		{"ap": 10, "eu": 30, "us": 60}, // ap has more than its traffic calls for
+		{"ap": 0, "eu": 15, "us": 85},
+	} {
+		for name, overlap := range map[string]time.Duration{"the old node stops first": -20 * time.Second, "the new one starts first": 10 * time.Second} {
+			for _, phase := range []time.Duration{time.Second, 25 * time.Second, 59 * time.Second} {
+				t.Run(fmt.Sprintf("%v, %s, %s after a report", traffic, name, phase), func(t *testing.T) {
+					runFleet(t, "limit: 300/day", func(f *fleet) {
+						f.traffic = traffic
+						f.pass(10*time.Minute + phase)
+						want := splitter.Split(traffic)["us"]
+						f.onMove = func(_, after map[string]float64) { assert.InDelta(f, want, after["us"], 0.03) }
 
-					old := f.in("us")[0]
-					if overlap > 0 {
-						f.startNode("us")
-						f.pass(overlap)
-					}
-					f.stopNodes(func(n *member) bool { return n == old })
-					if overlap < 0 {
-						f.pass(-overlap)
-						f.startNode("us")
-					}
-					f.pass(5 * time.Minute)
-					assert.InDelta(f, 0.6, f.shares()["us"], 0.02)
+						f.replaceNode("us", overlap)
+						f.pass(5 * time.Minute)
+						assert.InDelta(f, want, f.shares()["us"], 0.02)
+					})
 				})
-			})
+			}
 		}
+	}
+}
+
+// replaceNode starts a node before a region's first one stops, or after it if overlap is negative.
+func (f *fleet) replaceNode(region string, overlap time.Duration) {
+	old := f.in(region)[0]
+	if overlap > 0 {
+		f.startNode(region)
+		f.pass(overlap)
+	}
+	f.stopNodes(func(n *member) bool { return n == old })
+	if overlap < 0 {
+		f.pass(-overlap)
+		f.startNode(region)
 	}
 }
 

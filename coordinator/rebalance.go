@@ -104,8 +104,12 @@ func (r *rebalancing) decide(paces map[string]pace) {
 
 // follow moves the shares of a policy a step towards its demand, or notes why they wait.
 func (r *rebalancing) follow(policy string, d Division, p pace) {
-	demand := r.demand.of(policy, d.Shares)
-	damped := d.target(r.regions, demand, max(p.refill, minInertia/r.interval.Seconds()))
+	inertia := max(p.refill, minInertia/r.interval.Seconds())
+	demand := r.demand.of(policy, d.Shares, func(demand map[string]float64) float64 {
+		return d.distanceTo(d.target(r.regions, demand, inertia))
+	})
+
+	damped := d.target(r.regions, demand, inertia)
 	distance := d.distanceTo(damped)
 	outlook := share.Outlook{Target: damped}
 	if sum(demand) > 0 {
