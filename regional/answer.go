@@ -87,7 +87,7 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 		a.Parts = map[string][]Part{}
 	} else {
 		l.late.follow(k, result)
-		k.addDemand(&l.demand)
+		k.addDemand(ctx, l.demand)
 	}
 	if a.Allowed && !k.Look {
 		l.keepSlots(k)

@@ -86,7 +86,7 @@ type Limiter struct {
 
 	metrics *observe.Metrics
 	denials *observe.Denials
-	demand  observe.Demand
+	demand  *demand
 	hotKeys observe.HotKeys
 	traffic *observe.Traffic
 }
@@ -115,6 +115,7 @@ func New(c Config) *Limiter {
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 
 	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{c.Peers, l.policy}, Logger: c.NodeLogger, Memory: c.NodeMemory}
+	l.demand = newDemand(&l.self)
 	l.connectLimits()
 	l.connectStages()
 	l.adjuster = &adjust.Adjuster{
@@ -127,7 +128,7 @@ func New(c Config) *Limiter {
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
 		LeasedWithID: l.leasedWithID, Stages: l.stageCounts, Activity: l.traffic, SharedAddresses: l.metrics.SharedAddresses,
-		LeaseAfter: l.planner.busy.SetRun,
+		LeaseAfter: l.planner.busy.SetRun, Demand: l.demand.take,
 	}
 	if c.Ledger != nil {
 		c.Ledger.TellBacklog(l.records.Backlog)

@@ -105,7 +105,7 @@ func schedule(t *testing.T, seed uint64, s setup, f fault) (excess float64) {
 			all.Go(func() {
 				for ctx.Err() == nil {
 					time.Sleep(interval)
-					demand := l.Demand()
+					demand, _ := l.Calls.Demand()
 					demand["p"] /= interval.Seconds()
 					_ = shares.Report(ctx, coordinator.Node{Region: l.Region, Name: l.Node}, demand)
 				}

@@ -11,6 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/splitter"
 )
 
 func TestTokensFollowTheirShare(t *testing.T) {
@@ -202,7 +203,7 @@ func TestAFaultThatMeetsAMoveCostsNoToken(t *testing.T) {
 	}
 }
 
-func TestADeniedCallerAddsNothingToTheDemand(t *testing.T) {
+func TestACallerBeyondTheirLimitIsCountedButSteersNothing(t *testing.T) {
 	t.Parallel()
 	parsed, err := quota.Parse([]byte(`policies:
   - {id: own, key: k, limit: 20/day, onStoreFailure: local}
@@ -212,15 +213,66 @@ func TestADeniedCallerAddsNothingToTheDemand(t *testing.T) {
 	followOn(t, 1, 1, nil, func(w *following) {
 		w.apply(parsed...)
 		node := w.nodes["a"][0]
-		send := func(subject string, checks int) map[string]float64 {
+		send := func(subject string, checks int) {
 			for range checks {
 				_, err := node.Check(t.Context(), regional.Request{Attributes: attributes{"k": subject}, Cost: 1})
 				require.NoError(t, err)
 			}
-			return node.Demand()
 		}
 
-		assert.Equal(t, map[string]float64{"own": 20, "common": 20}, send("flood", 500))
-		assert.Equal(t, map[string]float64{"own": 10, "common": 15}, send("honest", 15), "the common limit is what these callers lack")
+		send("flood", 500)
+		steering, excess := node.Calls.Demand()
+		assert.Equal(t, map[string]float64{"own": 20, "common": 20}, steering)
+		assert.Equal(t, map[string]float64{"own": 480, "common": 480}, excess)
+
+		send("honest", 15)
+		steering, _ = node.Calls.Demand()
+		assert.Equal(t, map[string]float64{"own": 10, "common": 15}, steering, "the common limit is what these callers lack")
+
+		send("new", 40)
+		assert.Equal(t, map[string]float64{"own": 40, "common": 40}, node.Demand())
 	})
+}
+
+// A region has a quarter of 20 tokens a second, and may not borrow.
+func TestACallerWhomOnlyTheShareDeniesSteersUpToTheirLimit(t *testing.T) {
+	t.Parallel()
+	parsed, err := quota.Parse([]byte("policies: [{id: p, key: k, limit: 20/s, borrowWait: 0s, onStoreFailure: closed}]"))
+	require.NoError(t, err)
+
+	for perSecond, want := range map[int]float64{4: 4, 15: 15, 200: 20} {
+		followOn(t, 2, 1, inMemory, func(w *following) {
+			w.apply(parsed...)
+			w.share(0.25, 0.75)
+			w.series("a", 60*perSecond, time.Second/time.Duration(perSecond), 0)
+			assert.InDelta(w.t, want, w.steering("a")/60, 0.5, "%d checks a second", perSecond)
+		})
+	}
+}
+
+// A customer asks a for 18 of their 20 tokens a second, while many others ask b for 20 in all.
+func TestTheShareFollowsACustomerWhoMayNotBorrow(t *testing.T) {
+	t.Parallel()
+	parsed, err := quota.Parse([]byte("policies: [{id: p, key: k, limit: 20/s, borrowWait: 0s, onStoreFailure: closed}]"))
+	require.NoError(t, err)
+
+	followOn(t, 2, 1, inMemory, func(w *following) {
+		w.apply(parsed...)
+		shares := map[string]float64{"a": 0.25, "b": 0.75}
+		for range 3 {
+			w.share(shares["a"], shares["b"])
+			w.series("a", 60*18, time.Second/18, 0)
+			shares = splitter.Split(map[string]float64{"a": w.steering("a") / 60, "b": 20})
+		}
+		assert.InDelta(w.t, 18./38, shares["a"], 0.01)
+	})
+}
+
+// steering returns the demand of a region that its share follows, since the last call.
+func (w *following) steering(region string) (tokens float64) {
+	for _, node := range w.nodes[region] {
+		steering, _ := node.Calls.Demand()
+		tokens += steering["p"]
+	}
+	return tokens
 }

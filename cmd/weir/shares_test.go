@@ -137,6 +137,14 @@ func TestADeniedFloodMovesNoShare(t *testing.T) {
 
 	s.send(stream{to: []*harness.Server{eu}, customer: "flooder", checks: 25, cost: 4})
 	assert.GreaterOrEqual(t, s.lowestShare(eu, 10), 0.7)
+	s.await(func(c *assert.CollectT) {
+		asked, err := (&harness.Server{URL: s.server}).Metric(t.Context(), "weir_demand_tokens_per_second")
+		require.NoError(c, err)
+
+		admitted := policyIn(s.status(c).GetPolicies(), "closed").GetDemand()["us"]
+		require.Positive(c, admitted)
+		assert.Greater(c, asked, 8*admitted, "the metric has both policies, and the flooder asks five times as much as us")
+	})
 	for _, mode := range failureModes {
 		answer, err := weirv1connect.NewLimiterServiceClient(s.admin, us.URL).Check(t.Context(), splitCheck(mode, "honest", 14))
 		require.NoError(t, err)

@@ -821,10 +821,12 @@ type ReportRequest struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Region of the node.
 	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// Demand by policy in tokens per second.
+	// Demand by policy in tokens per second, up to each caller's own limit. Shares follow it.
 	Demand map[string]float64 `protobuf:"bytes,3,rep,name=demand,proto3" json:"demand,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// First says that the node has just started, so its demand says nothing about the traffic yet.
-	First         bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	First bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	// Denied is the demand of the denied checks that `demand` leaves out. It moves no share.
+	Denied        map[string]float64 `protobuf:"bytes,5,rep,name=denied,proto3" json:"denied,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,6 +887,13 @@ func (x *ReportRequest) GetFirst() bool {
 		return x.First
 	}
 	return false
+}
+
+func (x *ReportRequest) GetDenied() map[string]float64 {
+	if x != nil {
+		return x.Denied
+	}
+	return nil
 }
 
 // ReportResponse is empty.
@@ -2709,13 +2718,17 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x06states\x18\x01 \x03(\v2!.weir.v1.RegionStates.StatesEntryR\x06states\x1a9\n" +
 	"\vStatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\x02\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12:\n" +
 	"\x06demand\x18\x03 \x03(\v2\".weir.v1.ReportRequest.DemandEntryR\x06demand\x12\x14\n" +
-	"\x05first\x18\x04 \x01(\bR\x05first\x1a9\n" +
+	"\x05first\x18\x04 \x01(\bR\x05first\x12:\n" +
+	"\x06denied\x18\x05 \x03(\v2\".weir.v1.ReportRequest.DeniedEntryR\x06denied\x1a9\n" +
 	"\vDemandEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a9\n" +
+	"\vDeniedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
@@ -2868,7 +2881,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
@@ -2914,18 +2927,19 @@ var file_weir_v1_node_proto_goTypes = []any{
 	nil,                           // 41: weir.v1.DirectoryRecord.CapsEntry
 	nil,                           // 42: weir.v1.RegionStates.StatesEntry
 	nil,                           // 43: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 45: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 46: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 47: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 48: weir.v1.QuotaCorrected
-	(*PendingChange)(nil),         // 49: weir.v1.PendingChange
+	nil,                           // 44: weir.v1.ReportRequest.DeniedEntry
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 46: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 47: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 48: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 49: weir.v1.QuotaCorrected
+	(*PendingChange)(nil),         // 50: weir.v1.PendingChange
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
 	5,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
-	44, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
-	44, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	45, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
+	45, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
 	37, // 4: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
 	9,  // 5: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
 	2,  // 6: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
@@ -2940,55 +2954,56 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	8,  // 15: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
 	40, // 16: weir.v1.DirectoryRecord.pending:type_name -> weir.v1.DirectoryRecord.PendingEntry
 	41, // 17: weir.v1.DirectoryRecord.caps:type_name -> weir.v1.DirectoryRecord.CapsEntry
-	44, // 18: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	45, // 18: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
 	42, // 19: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
 	43, // 20: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	20, // 21: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	23, // 22: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	20, // 23: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	28, // 24: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	29, // 25: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	21, // 26: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	24, // 27: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	31, // 28: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	20, // 29: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	45, // 30: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	33, // 31: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	46, // 32: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	22, // 33: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	25, // 34: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	32, // 35: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	47, // 36: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	34, // 37: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	30, // 38: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	48, // 39: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 40: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	45, // 41: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	47, // 42: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	49, // 43: weir.v1.DirectoryRecord.PendingEntry.value:type_name -> weir.v1.PendingChange
-	1,  // 44: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	10, // 45: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	12, // 46: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	14, // 47: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	16, // 48: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	18, // 49: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	26, // 50: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	31, // 51: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	35, // 52: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 53: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	11, // 54: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	13, // 55: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	15, // 56: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	17, // 57: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	19, // 58: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	27, // 59: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	32, // 60: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	36, // 61: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	53, // [53:62] is the sub-list for method output_type
-	44, // [44:53] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	44, // 21: weir.v1.ReportRequest.denied:type_name -> weir.v1.ReportRequest.DeniedEntry
+	20, // 22: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	23, // 23: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	20, // 24: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	28, // 25: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	29, // 26: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	21, // 27: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	24, // 28: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	31, // 29: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	20, // 30: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	46, // 31: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	33, // 32: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	47, // 33: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	22, // 34: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	25, // 35: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	32, // 36: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	48, // 37: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	34, // 38: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	30, // 39: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	49, // 40: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 41: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	46, // 42: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	48, // 43: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	50, // 44: weir.v1.DirectoryRecord.PendingEntry.value:type_name -> weir.v1.PendingChange
+	1,  // 45: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	10, // 46: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	12, // 47: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	14, // 48: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	16, // 49: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	18, // 50: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	26, // 51: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	31, // 52: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	35, // 53: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 54: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	11, // 55: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	13, // 56: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	15, // 57: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	17, // 58: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	19, // 59: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	27, // 60: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	32, // 61: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	36, // 62: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	54, // [54:63] is the sub-list for method output_type
+	45, // [45:54] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -3025,7 +3040,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1,12 +1,32 @@
 package regions
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"maps"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// deniedSuffix follows a policy's id where a stored report has the demand of its denied checks.
+// No id contains a space, so coordinators of every release steer by the other entries alone.
+const deniedSuffix = " (denied)"
+
+// WithDenied adds the demand that only the metric counts to a node's report.
+func WithDenied(demand, denied map[string]float64) map[string]float64 {
+	all := make(map[string]float64, len(demand)+len(denied))
+	for policy, rate := range denied {
+		all[policy] = 0
+		all[policy+deniedSuffix] = rate
+	}
+
+	maps.Copy(all, demand)
+	return all
+}
 
 var (
 	shareDesc = prometheus.NewDesc("weir_share_ratio",
 		"A region's share of a divided limit, from 0 to 1, as this coordinator last read it.", []string{"policy", "region"}, nil)
 	demandDesc = prometheus.NewDesc("weir_demand_tokens_per_second",
-		"Tokens that a region's checks ask of a divided limit, without those beyond a caller's own limit. Absent while PostgreSQL fails.",
+		"Tokens that a region's checks ask of a divided limit, denied checks included. Absent while PostgreSQL fails.",
 		[]string{"policy", "region"}, nil)
 )
 
@@ -29,7 +49,8 @@ func (t *Topology) Collect(out chan<- prometheus.Metric) {
 		for region, share := range last.state.Divisions[policy].Shares {
 			out <- prometheus.MustNewConstMetric(shareDesc, prometheus.GaugeValue, share, policy, region)
 			if !last.outdated {
-				out <- prometheus.MustNewConstMetric(demandDesc, prometheus.GaugeValue, demand[policy][region], policy, region)
+				asked := demand[policy][region] + demand[policy+deniedSuffix][region]
+				out <- prometheus.MustNewConstMetric(demandDesc, prometheus.GaugeValue, asked, policy, region)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func TestMetricsLeaveOutIdlePoliciesAndOldDemand(t *testing.T) {
 		require.NoError(t, err)
 		_, err = topology.Store.Apply(t.Context(), policystore.Change{Policies: policies})
 		require.NoError(t, err)
-		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "eu", Name: "eu/n"}, map[string]float64{"busy": 5}))
+		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "eu", Name: "eu/n"}, WithDenied(map[string]float64{"busy": 5}, map[string]float64{"busy": 900})))
 		require.NoError(t, topology.Report(t.Context(), coordinator.Node{Region: "us", Name: "us/n"}, nil))
 		running, stop := context.WithCancel(t.Context())
 		go topology.Rebalance(running, time.Minute)
@@ -66,6 +66,11 @@ func TestMetricsLeaveOutIdlePoliciesAndOldDemand(t *testing.T) {
 			return []int{series["weir_share_ratio"], series["weir_demand_tokens_per_second"]}
 		}
 		assert.Equal(t, []int{2, 2}, seriesLater(), "both regions of the busy policy")
+		metrics, err := registry.Gather()
+		require.NoError(t, err)
+		assert.InDelta(t, 905, metrics[0].GetMetric()[0].GetGauge().GetValue(), 0, "the demand of eu includes denied checks")
+		assert.InDelta(t, 5, topology.LastState().Demand(topology.Fleet.Living())["busy"]["eu"], 0, "shares do not follow them")
+
 		shares.hangs.Store(true)
 		assert.Equal(t, []int{2, 0}, seriesLater())
 		shares.hangs.Store(false)

@@ -71,6 +71,8 @@ type Calls struct {
 	// LeaseAfter sets how many quick checks of a limit go to the store before its lease is used.
 	// Simulations call it, to meet leases without a heavy load.
 	LeaseAfter func(checks int64)
+	// Demand is Limiter.Demand in two parts: the tokens that shares follow, and those of the other denied checks.
+	Demand func() (steering, excess map[string]float64)
 	// Activity counts the checks for the history of traffic.
 	Activity activity.Source
 	// SharedAddresses returns, by policy id, the few private addresses that nearly all checks have.

@@ -27,9 +27,10 @@ func (f *Follower) keepReporting(ctx context.Context, c weirv1connect.Coordinato
 func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServiceClient) {
 	// A roll call or a new stream can ask early. A short stretch would pass for an idle minute.
 	if elapsed := time.Since(f.measured); f.demand == nil || elapsed >= f.ReportInterval/2 {
-		f.demand = &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: f.Limiter.Demand(), First: f.demand == nil}
-		for policy := range f.demand.GetDemand() {
-			f.demand.Demand[policy] /= elapsed.Seconds()
+		steering, excess := f.Limiter.Calls.Demand()
+		f.demand = &weirv1.ReportRequest{
+			Node: f.Name, Region: f.Region, First: f.demand == nil,
+			Demand: perSecond(steering, elapsed), Denied: perSecond(excess, elapsed),
 		}
 		f.measured = time.Now()
 	}
@@ -39,4 +40,12 @@ func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServic
 	if _, err := c.Report(call, f.demand); err != nil && ctx.Err() == nil {
 		f.log.WarnTo(ctx, f.Logger, "cannot report demand; shares are not rebalanced", "error", err)
 	}
+}
+
+// perSecond turns tokens into rates, in place.
+func perSecond(tokens map[string]float64, elapsed time.Duration) map[string]float64 {
+	for policy := range tokens {
+		tokens[policy] /= elapsed.Seconds()
+	}
+	return tokens
 }

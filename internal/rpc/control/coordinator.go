@@ -34,10 +34,11 @@ func (c Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, stre
 // Report keeps a node's demand.
 func (c Coordinator) Report(ctx context.Context, req *weirv1.ReportRequest) (*weirv1.ReportResponse, error) {
 	node := coordinator.Node{Region: req.GetRegion(), Name: req.GetNode()}
+	demand := regions.WithDenied(req.GetDemand(), req.GetDenied())
 	if req.GetFirst() {
-		return &weirv1.ReportResponse{}, c.Topology.ReportFirst(ctx, node, req.GetDemand())
+		return &weirv1.ReportResponse{}, c.Topology.ReportFirst(ctx, node, demand)
 	}
-	return &weirv1.ReportResponse{}, c.Topology.Report(ctx, node, req.GetDemand())
+	return &weirv1.ReportResponse{}, c.Topology.Report(ctx, node, demand)
 }
 
 // Status shows nodes, their Redis, shares and demand. Without the database it shows the live nodes.

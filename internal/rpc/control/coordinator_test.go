@@ -108,9 +108,12 @@ func TestReportAndStatus(t *testing.T) {
 		if _, err := c.Report(t.Context(), &weirv1.ReportRequest{Node: "1", Region: "us", Demand: map[string]float64{"p": demand}}); !errors.Is(err, quota.ErrInvalid) {
 			t.Errorf("a demand of %v: %v", demand, err)
 		}
+		if _, err := c.Report(t.Context(), &weirv1.ReportRequest{Node: "1", Region: "us", Denied: map[string]float64{"p": demand}}); !errors.Is(err, quota.ErrInvalid) {
+			t.Errorf("a denied demand of %v: %v", demand, err)
+		}
 	}
 	for _, n := range []coordinator.Node{us, eu} {
-		if _, err := c.Report(t.Context(), &weirv1.ReportRequest{Node: n.Name, Region: n.Region, Demand: map[string]float64{"p": 3}}); err != nil {
+		if _, err := c.Report(t.Context(), &weirv1.ReportRequest{Node: n.Name, Region: n.Region, Demand: map[string]float64{"p": 3}, Denied: map[string]float64{"p": 7}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Demand is the tokens that count for the split of each policy since the last report. The zero value is ready.
+// Demand is the tokens that checks have asked of each policy since the last report. The zero value is ready.
 type Demand struct {
 	mu     sync.Mutex
 	tokens map[string]float64
