@@ -31,6 +31,7 @@ type Metrics struct {
 	QuotaOverdrafts, PutBack     prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
 	Untold, Booked               prometheus.Counter
+	DroppedRepairs               prometheus.Counter
 	homeEvents                   map[home.Event]prometheus.Counter
 
 	denied, blocked atomic.Int64 // checks, for Activity
@@ -110,6 +111,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		Untold: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_fallback_lost_charges_total", Help: "Charges made without Redis that another node of the region may have missed, because a call failed or too many subjects waited.",
+		}),
+		DroppedRepairs: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_share_repairs_dropped_total", Help: "Reports of a bucket's spending that a region missed, and that the node had no room to keep. A move of the shares can then change that customer's tokens.",
 		}),
 		Dropped: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay, or one that is left when the node stops, leaves usage from a Redis outage unbilled.",

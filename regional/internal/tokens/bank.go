@@ -89,7 +89,7 @@ func New(c Config) *Bank {
 	k.Rounds = round.NewBorrower(round.Config{Self: c.Self, Work: c.Work, Neighbour: c.Peers.Borrow, NewSource: k.newSource, Refused: k.refused})
 	k.Keeper = parts.New(parts.Config{
 		Self: c.Self, Store: c.Store, Peers: c.Peers, Local: c.Local, Work: c.Work,
-		Rounds: k.Rounds, Notify: k.NotifyRegion, Index: c.Index, Take: c.Take,
+		Rounds: k.Rounds, Notify: k.NotifyRegion, Index: c.Index, Take: c.Take, Metrics: c.Metrics,
 	})
 	if c.LearnedHomes != nil {
 		k.LearnedHomes = homes.New(homes.Config{

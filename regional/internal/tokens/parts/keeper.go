@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
@@ -56,9 +57,10 @@ type Config struct {
 	Store Store
 	Peers Peers
 	// Local holds the node's parts while Store does not answer.
-	Local  *memstore.Store
-	Work   *background.Group
-	Rounds *round.Borrower
+	Local   *memstore.Store
+	Work    *background.Group
+	Rounds  *round.Borrower
+	Metrics *observe.Metrics
 	// Notify passes a notice to every node of this region.
 	Notify func(context.Context, Notice)
 	// Index returns the policies and overrides in force, or nil.
@@ -80,6 +82,7 @@ type Keeper struct {
 	local        *memstore.Store
 	work         *background.Group
 	rounds       *round.Borrower
+	metrics      *observe.Metrics
 	notify       func(context.Context, Notice)
 	index        func() *quota.Index
 	take         Take
@@ -99,7 +102,7 @@ type Keeper struct {
 func New(c Config) *Keeper {
 	k := &Keeper{
 		self: c.Self, store: c.Store, peers: c.Peers, local: c.Local, work: c.Work,
-		rounds: c.Rounds, notify: c.Notify, index: c.Index, take: c.Take,
+		rounds: c.Rounds, notify: c.Notify, index: c.Index, take: c.Take, metrics: c.Metrics,
 	}
 	k.SetShares(map[string]float64{})
 	k.Estimates = &Estimates{parts: k, missed: missedReports{byRegion: map[string]map[Bucket]missedReport{}}}

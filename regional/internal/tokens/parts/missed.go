@@ -55,6 +55,7 @@ func (e *Estimates) keep(region string, b Bucket, r missedReport) {
 	reports := m.byRegion[region]
 	earlier, known := reports[b]
 	if !known && len(reports) >= m.room {
+		e.parts.metrics.DroppedRepairs.Inc()
 		return
 	}
 	if earlier.at.After(r.at) {
