@@ -19,6 +19,8 @@ type Placement struct {
 	// SubBuckets that the region's part is spread over; 1 when it is not spread.
 	SubBuckets int
 	Tracking   quota.Tracking
+	// Shareless says that a slow bucket has no estimate here, only because this region has no share of it.
+	Shareless bool
 	// Follows says that the bucket can have a learned home, as most buckets with a key can. The store then knows whether Share applies.
 	Follows bool
 }

@@ -45,6 +45,9 @@ func (e *Estimates) tally(ctx context.Context, b Bucket, place *cluster.Placemen
 		level, _ := e.parts.learnedHomes.Visit(ctx, Transfer{Bucket: b, Op: Read}, place, t)
 		return level.Balance
 	}
+	if place.Shareless { // nothing can wait here for a later report
+		return quota.Balance{Estimate: quota.Estimate{Report: t.Amount}}
+	}
 	if !place.Tracking.Enabled() {
 		return quota.Balance{}
 	}
@@ -161,9 +164,9 @@ func (e *Estimates) reconcile(ctx context.Context, b Bucket, place *cluster.Plac
 		pause = surveyPause
 		parts := e.parts.survey(ctx, b, e.parts.sharers(b))
 		excess, ok := e.excess(parts)
-		// Only the estimate knows the tokens of a share that no part holds yet.
+		// Only the estimate knows the tokens of a share that no part holds yet, and those that repairs have yet to add.
 		incomplete := place.Tracking.StoresShare && Unheld(parts.sum().Share) != 0
-		if !ok || incomplete || e.exchanging(b) || !drifted(b, excess) {
+		if !ok || incomplete || e.exchanging(b) || !drifted(b, excess) || e.beingRepaired(ctx, b, parts) {
 			return
 		}
 		if i > 0 {

@@ -36,6 +36,7 @@ func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	place.Follows = k.learnedHomes != nil && k.learnedHomes.Follows(p, b)
 	if cluster.BorrowWait(p) > 0 && share.Slow(b.Capacity, b.Refill) {
 		place.Tracking = k.tracking(p, &place, regions)
+		place.Shareless = !place.Tracking.Enabled() && place.Share == 0 && place.SubBuckets == 1
 	}
 	return place
 }

@@ -41,7 +41,8 @@ type examination struct {
 // offer makes the repair that a missed report calls for. It keeps what is left to do, and reports
 // whether it got anywhere.
 func (e *Estimates) offer(ctx context.Context, region string, b Bucket, r missedReport) (advanced bool) {
-	if !e.parts.inForce(b) {
+	b, exists := e.parts.inForce(b)
+	if !exists {
 		return true
 	}
 
@@ -103,9 +104,30 @@ func (e *Estimates) examine(ctx context.Context, region string, b Bucket, r miss
 // takeTurn reports whether this node may now repair what a region has missed of a bucket.
 // All nodes that reach the same regions ask the same store.
 func (e *Estimates) takeTurn(ctx context.Context, region string, b Bucket, parts Replies) bool {
-	turn := quota.Entry{Key: b.Key + turnSuffix + region, Capacity: 1, Refill: 1 / turnTime.Seconds(), Cost: 1}
-	results, err := e.parts.take(ctx, slices.Min(parts.regions()), turn)
+	results, err := e.parts.take(ctx, slices.Min(parts.regions()), turnOf(b, region, 1))
 	return err == nil && results[0].OK
+}
+
+// beingRepaired reports whether a node may have its turn for a region that is missing from a survey.
+func (e *Estimates) beingRepaired(ctx context.Context, b Bucket, parts Replies) bool {
+	present := parts.regions()
+	var turns []quota.Entry
+	for region := range e.parts.self.List() {
+		if !slices.Contains(present, region) {
+			turns = append(turns, turnOf(b, region, 0))
+		}
+	}
+	if len(turns) == 0 {
+		return false
+	}
+
+	results, err := e.parts.take(ctx, slices.Min(present), turns...)
+	return err != nil || slices.ContainsFunc(results, func(r quota.Result) bool { return r.Left < 1-epsilon })
+}
+
+// turnOf returns the entry that takes a turn at a cost of 1, and reads it at a cost of 0.
+func turnOf(b Bucket, region string, cost float64) quota.Entry {
+	return quota.Entry{Key: b.Key + turnSuffix + region, Capacity: 1, Refill: 1 / turnTime.Seconds(), Cost: cost}
 }
 
 // deliver sends a missed report, and reports whether it arrived.
@@ -122,12 +144,13 @@ func (e *Estimates) deliver(ctx context.Context, region string, b Bucket, r miss
 	return true
 }
 
-// lacking returns by how much this region's estimate exceeds the sum of the parts.
+// lacking returns by how much the nearest estimate exceeds the sum of the parts.
 func (e *Estimates) lacking(parts Replies) float64 {
-	if !parts[0].Estimate.Known { // the copy in the last region sends no reports
+	nearest := slices.IndexFunc(parts, func(r Reply) bool { return r.Estimate.Known })
+	if nearest < 0 { // the copy in the last region sends no reports
 		return parts[0].Total - parts.sum().Left
 	}
-	excess, _ := e.excess(parts)
+	excess, _ := e.excess(parts.startingWith(nearest))
 	return excess
 }
 
@@ -139,8 +162,7 @@ func (e *Estimates) behind(all Replies, there int) (tokens float64) {
 		tokens = agreed(all[there].Estimate) - agreed(own)
 	}
 
-	thereFirst := slices.Concat(all[there:there+1], all[:there], all[there+1:])
-	if excess, ok := e.excess(thereFirst); ok {
+	if excess, ok := e.excess(all.startingWith(there)); ok {
 		tokens = max(tokens, excess)
 	}
 	return tokens

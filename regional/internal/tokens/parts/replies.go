@@ -24,6 +24,10 @@ func (all Replies) answered() Replies {
 	return slices.DeleteFunc(slices.Clone(all), func(r Reply) bool { return r.Err != nil })
 }
 
+func (all Replies) startingWith(i int) Replies {
+	return slices.Concat(all[i:i+1], all[:i], all[i+1:])
+}
+
 // Failures joins the errors of the regions that did not answer.
 func (all Replies) Failures() (err error) {
 	for _, r := range all {

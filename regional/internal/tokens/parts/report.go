@@ -69,7 +69,8 @@ func (e *Estimates) report(ctx context.Context, b Bucket, place *cluster.Placeme
 	all := append(Replies{e.parts.TransferHere(ctx, Transfer{Bucket: b, Op: Read})}, others...)
 
 	// A home has all tokens whatever the shares, and its end restarts every estimate.
-	if place.Tracking.StoresShare && policy.Shared() && e.parts.allParts(all.answered()) {
+	movesWithShares := place.Tracking.StoresShare || place.Shareless
+	if movesWithShares && policy.Shared() && e.parts.allParts(all.answered()) {
 		e.account(ctx, b, spent, place.Share, all)
 	}
 	if excess, ok := e.excess(all); ok {
@@ -90,27 +91,47 @@ func (e *Estimates) account(ctx context.Context, b Bucket, spent, ownShare float
 	}
 
 	unheld := Unheld(held) * spent
-	if len(missing) == 0 {
+	debtors := e.mayHoldShares(all[1:])
+	if len(debtors) == 0 {
 		e.correct(ctx, b, unheld, all.answered())
+	}
+	if spent < 0 { // a refund only makes a later delivery smaller
 		return
 	}
-	if spent > 0 { // a refund only makes a later delivery smaller
-		for _, region := range missing {
-			e.keep(region, b, missedReport{spent: spent, owed: unheld / float64(len(missing)), at: time.Now()})
+
+	for _, region := range missing {
+		r := missedReport{spent: spent, at: time.Now()}
+		if slices.Contains(debtors, region) {
+			r.owed = unheld / float64(len(debtors))
 		}
+		e.keep(region, b, r)
 	}
+}
+
+// mayHoldShares returns the regions that most likely hold the share which the replies lack: the live ones
+// that have failed, or else those that are lost. A retired region holds none.
+func (e *Estimates) mayHoldShares(all Replies) []string {
+	answered := all.answered().regions()
+	holdsNone := func(region string) bool { return slices.Contains(answered, region) || e.parts.self.Retired(region) }
+
+	if failed := slices.DeleteFunc(all.regions(), holdsNone); len(failed) > 0 {
+		return failed
+	}
+	return slices.DeleteFunc(e.parts.self.OtherExpected(), holdsNone)
 }
 
 // appliesReports reports whether a region has answered, and keeps an estimate. One without a share may keep none.
 func appliesReports(r Reply) bool { return r.Err == nil && (r.Share > 0 || r.Estimate.Known) }
 
-// correct adds tokens to the parts of a bucket, or takes them from this region's if they are negative.
+// correct adds tokens to the parts of a bucket, or takes them from the nearest with a share if they are negative.
 func (e *Estimates) correct(ctx context.Context, b Bucket, tokens float64, parts Replies) {
+	nearest := slices.IndexFunc(parts, func(r Reply) bool { return r.Share > 0 })
+
 	switch {
 	case tokens > epsilon:
 		e.parts.depositEvenly(ctx, Transfer{Bucket: b, Op: Deposit, Amount: tokens}, parts)
-	case tokens < -epsilon:
-		e.parts.TransferHere(ctx, Transfer{Bucket: b, Op: Debit, Amount: -tokens})
+	case tokens < -epsilon && nearest >= 0:
+		e.parts.TransferIn(ctx, parts[nearest].Region, Transfer{Bucket: b, Op: Debit, Amount: -tokens})
 		e.parts.levelAfterFault(b)
 	}
 }

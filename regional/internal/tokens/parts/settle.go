@@ -153,7 +153,7 @@ func (k *Keeper) announceCorrection(ctx context.Context, c *cluster.Placed, extr
 	if nearLimit && extra < 0 {
 		k.notify(ctx, Notice{Key: c.Key})
 	}
-	if !c.Tracking.Enabled() {
+	if !c.Tracking.Enabled() && !c.Shareless {
 		k.Estimates.CountSpent(BucketOf(c), &c.Placement, extra)
 		if nearLimit && extra < 0 {
 			k.TransferAll(ctx, k.holders(c)[1:], Transfer{Bucket: BucketOf(c), Op: Report, Amount: extra})

@@ -100,7 +100,8 @@ func (k *Keeper) lookAgain(key spillKey, b Bucket, delay time.Duration, then fun
 	k.work.After(delay, func() {
 		k.spillTimers.Add(-1)
 		latest := k.spills.CompareAndDelete(key, due)
-		if !latest || k.work.Context().Err() != nil || k.self.Policy(b.Policy) != policy || !k.inForce(b) {
+		current, _ := k.inForce(b)
+		if !latest || k.work.Context().Err() != nil || k.self.Policy(b.Policy) != policy || current != b {
 			return
 		}
 
@@ -110,19 +111,19 @@ func (k *Keeper) lookAgain(key spillKey, b Bucket, delay time.Duration, then fun
 	})
 }
 
-// inForce reports whether a bucket still has these numbers. A transfer with a former, smaller
-// capacity would cut the parts down to it.
-func (k *Keeper) inForce(b Bucket) bool {
+// inForce returns a bucket with the numbers that it has now, unless its limit is gone. A transfer
+// with a former, smaller capacity would cut the parts down to it.
+func (k *Keeper) inForce(b Bucket) (current Bucket, exists bool) {
 	index := k.index()
 	if index == nil {
-		return false
+		return Bucket{}, false
 	}
 
 	now := index.BucketNumbers(b.Policy, b.Key)
 	if now == nil || now.Capacity == nil {
-		return false
+		return Bucket{}, false
 	}
-	return float64(*now.Capacity) == b.Capacity && now.Refill() == b.Refill
+	return Bucket{Policy: b.Policy, Key: b.Key, Capacity: float64(*now.Capacity), Refill: now.Refill()}, true
 }
 
 // spill sends the others what this region's part holds above its share of all tokens.

@@ -1,0 +1,155 @@
+package regional_test
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/base/memory"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// hundred is a customer with 100 tokens a day in three regions with even shares.
+type hundred struct {
+	*following
+	got int
+}
+
+func (d *hundred) setCapacity(capacity float64) {
+	d.setPolicy(quota.Policy{OnStoreFailure: quota.Closed, Numbers: numbersOf(chaos.Limit{Capacity: capacity, Refill: capacity / 86400})})
+}
+
+// spend sends checks to a region, and returns how many pass.
+func (d *hundred) spend(region string, checks int) int {
+	got := passed(d.series(region, checks, 50*time.Millisecond, 0))
+	d.got += got
+	time.Sleep(3 * time.Second)
+	return got
+}
+
+func (d *hundred) drain(region string, shares ...float64) {
+	d.setStates(quota.RegionList{region: quota.RegionDraining})
+	d.share(shares...)
+}
+
+// requireAHundred plays an event on several seeds, and then lets the customer take the rest in a and b.
+func requireAHundred(t *testing.T, event func(*hundred)) {
+	t.Helper()
+	for seed := range uint64(4) {
+		followOn(t, 3, seed, nil, func(w *following) {
+			d := &hundred{following: w}
+			d.setCapacity(100)
+			w.setStates(nil)
+			w.share(1./3, 1./3, 1./3)
+			time.Sleep(3 * time.Second) // until heartbeats have shown that all links work
+
+			event(d)
+			for more := 1; more > 0; {
+				more = d.spend("a", 15) + d.spend("b", 15)
+			}
+			assert.InDelta(w.t, 100, d.got, 1, "seed %d", seed)
+		})
+	}
+}
+
+func TestRedisRestartsBesideARegionThatHoldsNothing(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]func(*hundred){
+		"drained": func(d *hundred) { d.drain("c", 0.5, 0.5, 0) },
+		"lost": func(d *hundred) {
+			d.cutOff("c")
+			d.hide("ac", "bc")
+			d.share(0.5, 0.5, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			requireAHundred(t, func(d *hundred) {
+				leave(d)
+				heal := d.redis["b"].Refuse()
+				d.spend("a", 48)
+				heal()
+				time.Sleep(15 * time.Second)
+			})
+		})
+	}
+}
+
+func TestACustomerRetriesWhileTheNodesRepairALostRegionInTurn(t *testing.T) {
+	t.Parallel()
+	requireAHundred(t, func(d *hundred) {
+		d.setRoundTrip(2 * time.Millisecond)
+		d.share(0.25, 0.25, 0.5)
+		d.cutOff("c")
+		d.spend("a", 25)
+		d.spend("b", 25)
+		d.hide("ac", "bc")
+		time.Sleep(time.Minute)
+
+		d.share(0.5, 0.5, 0)
+		d.got += passed(d.series("a", 200, 50*time.Millisecond, 0))
+	})
+}
+
+func TestLateCallersSpendThroughADrainedRegionBeforeAMove(t *testing.T) {
+	t.Parallel()
+	for name, refund := range map[string]int{"checks": 0, "checks and a refund": 20} {
+		t.Run(name, func(t *testing.T) {
+			requireAHundred(t, func(d *hundred) {
+				d.drain("c", 0.25, 0.75, 0)
+				d.spend("c", 90)
+				if refund > 0 {
+					require.NoError(d.t, d.any("c").Settle(d.t.Context(), theKey, int64(-refund)))
+					d.got -= refund
+					time.Sleep(time.Second)
+				}
+				d.share(0.75, 0.25, 0)
+			})
+		})
+	}
+}
+
+func TestTheLimitChangesWhileRedisIsDownBeforeAMove(t *testing.T) {
+	t.Parallel()
+	for _, capacity := range []float64{90, 120} { // neither changes the 50 tokens that are left
+		t.Run(fmt.Sprint("to ", capacity), func(t *testing.T) {
+			requireAHundred(t, func(d *hundred) {
+				d.spend("b", 20)
+				heal := d.redis["b"].Refuse()
+				d.spend("a", 30)
+				d.setCapacity(capacity)
+				time.Sleep(3 * time.Second)
+				heal()
+				time.Sleep(15 * time.Second)
+				d.share(2./3, 1./6, 1./6)
+			})
+		})
+	}
+}
+
+func TestRepairsThatFindNoRoomAreCounted(t *testing.T) {
+	t.Parallel()
+	simtime.Test(t, func(t *testing.T) {
+		w := newWorldOf(t, 2, 1, 1, inMemory, func(c *regional.Config) { c.NodeMemory = memory.Scarce })
+		defer w.close()
+		w.apply(quota.Policy{ID: "p", Key: []string{"k"}, OnStoreFailure: quota.Closed, Numbers: numbersOf(perDay)})
+		w.silent = "b"
+
+		room := memory.Budget(memory.Scarce).Fit(50_000, memory.Ample)
+		for customer := range room + 7 {
+			_, err := w.any("a").Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(customer)}, Cost: 10})
+			require.NoError(t, err)
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(5 * time.Second)
+
+		// The report that is on offer leaves its room to another meanwhile.
+		assert.InDelta(t, 7, w.counter(t, "a1", "weir_share_repairs_dropped_total"), 1)
+	})
+}
