@@ -21,66 +21,116 @@ import (
 )
 
 // troubled is a shift that meets faults. Its shares move as if no coordinator noticed them.
-// Each fault grants what docs/design/bounds.md allows for it, from the admissions alone.
 type troubled struct {
 	*shift
 	shares map[string]float64
 	states quota.RegionList
-	// gone are the regions that no other reaches, and deaf the nodes that hear of no move.
-	gone, deaf []string
+	// gone are the regions that get no traffic and that no other reaches, and dropped those that gossip has given up.
+	gone, dropped []string
+	// apart are the regions that are cut off and go on serving, and down those whose Redis does not answer.
+	apart, down []string
+	// deaf are the nodes that hear of no move, and lists what each node has heard last.
+	deaf  []string
+	lists map[string]quota.RegionList
 
-	mayGain, mayLose float64
-	// unaware has the largest share of each region since it lost or missed the customer's spending.
-	unaware []*unawareRegion
+	// burst says that the customer has sent simultaneous checks to several regions.
+	burst bool
+	// estimatesDiffer says that sides may each have had a home, so that their last checks can overdraw.
+	estimatesDiffer bool
+	// unreachable says that a Redis or a region has been out of reach, and perhaps a learned home with it.
+	unreachable bool
+	// called are the regions that the customer has used. Only those can be their home.
+	called []string
+	known  incident
 }
 
-type unawareRegion struct {
-	name         string
-	largestShare float64
+// stages are the steps of a fault that follow its beginning. The last one ends it.
+type stages []func()
+
+func allBut(regions []string, others ...string) []string {
+	return slices.DeleteFunc(slices.Clone(regions), func(region string) bool { return slices.Contains(others, region) })
 }
 
-// forgets notes that a region starts from a full part. It can admit its largest share from now on.
-func (s *troubled) forgets(region string) {
-	s.unaware = append(s.unaware, &unawareRegion{region, s.shares[region]})
-}
-
-// leaves allows for a region that goes without a word. The others get its share of the tokens,
-// whatever its part held. If it was the home, each starts from its old estimate.
-func (s *troubled) leaves(region string) {
-	if part := s.storedIn(region); part.share > 0 && part.role != "a" {
-		surplus := part.tokens - part.share*s.central.Left(time.Now())
-		s.mayLose += max(0, surplus)
-		s.mayGain += max(0, -surplus)
-	}
-	if s.roles()[slices.Index(s.names, region)] == 'h' {
-		s.mayGain += float64((len(s.names) - 1) * s.capacity)
-	}
-}
-
-// serving returns the regions that get traffic.
+// serving returns the regions that are active and not gone.
 func (s *troubled) serving(except ...string) []string {
-	return slices.DeleteFunc(slices.Clone(s.names), func(region string) bool {
-		return s.states[region].Retired() || slices.Contains(s.gone, region) || slices.Contains(except, region)
-	})
+	return slices.DeleteFunc(allBut(s.names, slices.Concat(s.gone, except)...), func(region string) bool { return s.states[region].Retired() })
 }
 
-func (s *troubled) spent() float64 { return float64(s.capacity) - s.central.Left(time.Now()) }
+// callable returns the regions that get traffic. Late callers still reach one that drains.
+func (s *troubled) callable() []string { return allBut(s.names, slices.Concat(s.gone, s.down)...) }
 
-// spendIn asks some regions for a part of what is left, and returns what the customer got.
-func (s *troubled) spendIn(regions []string) float64 {
+// spendSome asks for a part of what is left.
+func (s *troubled) spendSome() {
+	regions := s.callable()
+	if len(regions) == 0 {
+		return
+	}
 	if s.r.IntN(2) == 0 {
 		regions = []string{pick(s.r, regions...)}
 	}
+
 	tokens := int(pick(s.r, 0.03, 0.2, 0.5, 0.8) * s.central.Left(time.Now()))
-	got := s.spend(tokens, pick(s.r, 1, 6, s.capacity), pick(s.r, time.Millisecond, 100*time.Millisecond), regions...)
+	atOnce := pick(s.r, 1, 6, s.capacity)
+	s.known.turnover += float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
+	s.called = append(s.called, regions...)
+	if atOnce > 1 && len(regions) > 1 {
+		s.burst = true
+	}
 	time.Sleep(2 * time.Second)
-	return float64(got)
+}
+
+// refundSome gives a part of the customer's spending back.
+func (s *troubled) refundSome() {
+	tokens := math.Floor(pick(s.r, 0.1, 0.5, 0.9) * s.spent())
+	regions := s.callable()
+	if tokens < 1 || len(regions) == 0 {
+		return
+	}
+
+	region := pick(s.r, regions...)
+	corrections, err := s.any(region).Adjust(context.Background(), regional.Adjustment{Attributes: theKey, Extra: -int64(tokens)})
+	if err != nil {
+		s.known.carried += tokens
+	}
+	for _, c := range corrections {
+		s.central.Charge(time.Now(), c.Extra)
+	}
+
+	s.known.turnover += tokens
+	s.known.refunded += tokens
+	if s.unreachable && s.policy.OnStoreFailure != quota.Closed && s.policy.Enforcement != quota.Leased {
+		s.known.refundedAway += tokens
+	}
+	s.known.unrepaired = true
+	s.note(fmt.Sprintf("refund of %g in %s, error %v", tokens, region, err))
+	time.Sleep(2 * time.Second)
+}
+
+// setLimit edits the policy. The customer keeps their tokens, up to the new capacity.
+func (s *troubled) setLimit(capacity int, refillTime time.Duration) {
+	left := min(s.central.Left(time.Now()), float64(capacity))
+	limit := chaos.Limit{Capacity: float64(capacity), Refill: float64(capacity) / refillTime.Seconds()}
+	s.central = chaos.NewCentral(limit)
+	s.central.Charge(time.Now(), limit.Capacity-left)
+
+	s.known.edited += math.Abs(float64(capacity - s.capacity))
+	s.known.capacity = max(s.known.capacity, limit.Capacity)
+	s.capacity = capacity
+
+	policy := s.policy
+	policy.Numbers = numbersOf(limit)
+	s.setPolicy(policy)
+}
+
+func (s *troubled) edit() {
+	s.setLimit(s.capacity+pick(s.r, -10, 0, 0, 10), pick(s.r, 20*time.Hour, 30*time.Hour))
+	s.note(fmt.Sprintf("the capacity is %d", s.capacity))
 }
 
 // tell sends the shares and the list of regions to each node that hears, at a time of its own.
 func (s *troubled) tell() {
-	for _, u := range s.unaware {
-		u.largestShare = max(u.largestShare, s.shares[u.name])
+	for _, r := range s.known.restarts {
+		r.largestShare = max(r.largestShare, s.shares[r.region])
 	}
 
 	list := quota.RegionList{}
@@ -88,11 +138,12 @@ func (s *troubled) tell() {
 		list[region] = cmp.Or(s.states[region], quota.RegionActive)
 	}
 
-	for _, region := range s.names {
+	for _, region := range allBut(s.names, s.gone...) {
 		for _, node := range s.nodes[region] {
-			if slices.Contains(s.deaf, node.Node) || slices.Contains(s.gone, region) {
+			if slices.Contains(s.deaf, node.Node) {
 				continue
 			}
+			s.lists[node.Node] = list
 			own := map[string]float64{"p": s.shares[region]}
 			time.AfterFunc(time.Duration(s.r.IntN(500))*time.Millisecond, func() {
 				node.SetRegions(list)
@@ -106,14 +157,19 @@ func (s *troubled) tell() {
 // moveTo takes steps of 5 points towards the largest share that one region can have.
 func (s *troubled) moveTo(busiest string) {
 	regions := s.serving()
-	least := 0.5 / float64(len(regions))
+	var held float64 // a lost region may still have the rest
+	for _, region := range regions {
+		held += s.shares[region]
+	}
+
+	least := held / 2 / float64(len(regions))
 	for range 2 + s.r.IntN(9) {
 		var distance float64
 		target := map[string]float64{}
 		for _, region := range regions {
 			target[region] = least
 			if region == busiest {
-				target[region] = 1 - least*float64(len(regions)-1)
+				target[region] = held - least*float64(len(regions)-1)
 			}
 			distance += max(0, target[region]-s.shares[region])
 		}
@@ -121,6 +177,7 @@ func (s *troubled) moveTo(busiest string) {
 			break
 		}
 
+		s.known.moved += min(0.05, distance)
 		for _, region := range regions {
 			s.shares[region] += min(1, 0.05/distance) * (target[region] - s.shares[region])
 		}
@@ -139,159 +196,212 @@ func (s *troubled) vacate(region string) {
 		s.shares[other] += freed / float64(len(others))
 	}
 	s.shares[region] = 0
+	s.known.moved += freed
 	s.tell()
 }
 
-// meanwhile spends and moves in either order, and returns what the customer got.
-func (s *troubled) meanwhile(regions []string) (got float64) {
+// meanwhile spends and moves in either order. A customer with corrections may also get a refund or another limit.
+func (s *troubled) meanwhile(corrections bool) {
 	if s.r.IntN(2) == 0 {
 		s.moveSomehow()
 	}
-	got = s.spendIn(regions)
+	s.spendSome()
+	if corrections {
+		pick(s.r, s.refundSome, s.edit, func() {})()
+	}
 	if s.r.IntN(2) == 0 {
 		s.moveSomehow()
 	}
-	return got
 }
 
-// improvises reports whether the policy admits checks whose tokens are out of reach.
-func (s *troubled) improvises() bool { return s.policy.OnStoreFailure != quota.Closed }
-
-func (s *troubled) loseCoordinators(region string) {
-	s.deaf = pick(s.r, []string{region + "1"}, []string{region + "1", region + "2"})
-	s.moveSomehow()
-	s.meanwhile(s.serving())
-	s.deaf = nil
-	s.tell()
-}
-
-func (s *troubled) loseRedis(region string) {
-	began := time.Now()
-	held := s.shares[region] * s.central.Left(began)
-	hangs := s.r.IntN(2) == 1
-	heal := map[bool]func() func(){false: s.redis[region].Refuse, true: s.redis[region].Hang}[hangs]()
-
-	time.Sleep(pick(s.r, 0, 3*time.Second))
-	s.meanwhile(s.serving(region))
-	heal()
-
-	if hangs && time.Since(began) > 10*time.Second { // nobody awaits what it lends now
-		s.mayLose += held
-	}
-	if s.improvises() { // nodes lend from their memory, and nothing is written back
-		s.mayGain += float64(s.capacity)
+// improvises allows a policy that is not closed to admit tokens that are out of its reach.
+func (s *troubled) improvises(tokens float64) {
+	if s.policy.OnStoreFailure != quota.Closed {
+		s.known.improvised += tokens
 	}
 }
 
-func (s *troubled) emptyRedis(region string) {
-	if s.roles()[slices.Index(s.names, region)] == 'h' {
-		s.mayGain += float64(s.capacity)
+// spent is what the customer has got and not given back.
+func (s *troubled) spent() float64 { return float64(s.capacity) - s.central.Left(time.Now()) }
+
+// hadSides allows a side to admit again what the customer has spent so far, refunded or not.
+// It may have overdrawn, or begun a home at its estimate.
+func (s *troubled) hadSides() {
+	s.improvises(min(float64(s.capacity), s.spent()+s.known.refunded))
+	s.estimatesDiffer = s.policy.OnStoreFailure != quota.Closed
+}
+
+// mayBeHome reports whether the bucket can have learned a home in a region.
+func (s *troubled) mayBeHome(region string) bool {
+	return s.policy.Enforcement != quota.Leased && slices.Contains(s.called, region)
+}
+
+// restarts notes that a region starts from a full part.
+func (s *troubled) restarts(region string) {
+	s.known.restarts = append(s.known.restarts, &restart{region, s.shares[region]})
+}
+
+// departs notes that a region takes its part along. If it was the home, each other starts from its old estimate.
+func (s *troubled) departs(region string) {
+	s.known.departures++
+	if s.burst {
+		s.known.afterBurst++
 	}
-	s.forgets(region)
-	s.redis[region].LoseKeys()
-}
-
-func (s *troubled) loseReports(string) {
-	s.change(func() { s.losesReports = true })
-	s.meanwhile(s.serving())
-	s.change(func() { s.losesReports = false })
-}
-
-func (s *troubled) loseMessages(string) {
-	s.change(func() { s.lose = 0.15 })
-	got := s.meanwhile(s.serving())
-	s.change(func() { s.lose = 0 })
-	if s.improvises() {
-		s.mayGain += got
+	if s.mayBeHome(region) {
+		s.improvises(float64((len(s.names) - 1) * s.capacity))
 	}
 }
 
-// split makes a region unreachable for the others, and later invisible to their gossip.
-func (s *troubled) split(gone []string, dropped bool) {
-	var links []string
-	for _, region := range gone {
-		for _, other := range s.names {
-			if other != region {
+// rewire cuts the links of the regions that are gone or apart, and hides those that are dropped.
+func (s *troubled) rewire() {
+	linksOf := func(regions []string) (links []string) {
+		for _, region := range regions {
+			for _, other := range allBut(s.names, region) {
 				links = append(links, region+other, other+region)
 			}
 		}
+		return links
 	}
-	s.cut(links...)
-	if dropped || len(gone) == 0 {
-		s.hide(links...)
-	}
+
+	s.cut(linksOf(slices.Concat(s.gone, s.apart))...)
+	s.hide(linksOf(s.dropped)...)
 }
 
-func (s *troubled) partition(region string) {
-	s.split(append(slices.Clone(s.gone), region), false)
-	time.Sleep(pick(s.r, 0, 5*time.Second))
-	s.spendIn(s.serving())
-	s.split(s.gone, true)
-	if s.improvises() { // a side may overdraw, or begin a home at its estimate
-		s.mayGain += s.spent()
-	}
-}
+func (s *troubled) loseCoordinators(region string) stages {
+	deaf := pick(s.r, []string{region + "1"}, []string{region + "1", region + "2"})
+	s.deaf = append(s.deaf, deaf...)
+	s.moveSomehow()
 
-func (s *troubled) loseRegion(region string) {
-	s.leaves(region)
-	s.gone = append(s.gone, region)
-	s.split(s.gone, false)
-	time.Sleep(pick(s.r, 0, 5*time.Second))
-	s.spendIn(s.serving())
-	time.Sleep(5 * time.Second)
-	s.split(s.gone, true)
-	time.Sleep(time.Minute)
-	s.vacate(region)
-	if s.improvises() {
-		s.mayGain += s.spent()
-	}
-
-	time.Sleep(2 * time.Second)
-	s.meanwhile(s.serving())
-	if s.r.IntN(2) == 0 {
-		s.note(region + " is removed")
-		s.states[region] = quota.RegionRemoved
+	return stages{func() {
+		s.deaf = allBut(s.deaf, deaf...)
 		s.tell()
-		return
-	}
-
-	s.note(region + " is back")
-	s.forgets(region)
-	s.gone = slices.DeleteFunc(s.gone, func(other string) bool { return other == region })
-	s.split(s.gone, true)
-	s.tell()
+	}}
 }
 
-func (s *troubled) drain(region string) {
-	s.leaves(region)
+func (s *troubled) loseRedis(region string) stages {
+	began := time.Now()
+	part := s.shares[region] * s.central.Left(began)
+	hangs := s.r.IntN(2) == 1
+	heal := map[bool]func() func(){false: s.redis[region].Refuse, true: s.redis[region].Hang}[hangs]()
+	s.down = append(s.down, region)
+	s.unreachable = true
+	s.improvises(float64(s.capacity)) // nodes lend from their memory, and nothing is written back
+	time.Sleep(pick(s.r, 0, 3*time.Second))
+
+	return stages{func() {
+		heal()
+		s.down = allBut(s.down, region)
+		if hangs && time.Since(began) > 10*time.Second { // nobody awaits what it lends now
+			s.known.carried += part
+		}
+	}}
+}
+
+func (s *troubled) emptyRedis(region string) stages {
+	if s.mayBeHome(region) {
+		s.improvises(float64(s.capacity))
+	}
+	s.restarts(region)
+	s.redis[region].LoseKeys()
+	return nil
+}
+
+func (s *troubled) loseReports(string) stages {
+	s.change(func() { s.losesReports = true })
+	return stages{func() { s.change(func() { s.losesReports = false }) }}
+}
+
+func (s *troubled) loseMessages(string) stages {
+	s.change(func() { s.lose = 0.15 })
+	s.unreachable = true
+	before := s.known.turnover
+
+	return stages{func() {
+		s.change(func() { s.lose = 0 })
+		s.improvises(s.known.turnover - before)
+	}}
+}
+
+func (s *troubled) partition(region string) stages {
+	began := time.Now()
+	s.apart = append(s.apart, region)
+	s.unreachable = true
+	s.rewire()
+	time.Sleep(pick(s.r, 0, 5*time.Second))
+
+	return stages{func() {
+		s.apart = allBut(s.apart, region)
+		s.rewire()
+		s.hadSides()
+		if time.Since(began) > time.Minute {
+			s.restarts(region)
+		}
+	}}
+}
+
+func (s *troubled) loseRegion(region string) stages {
+	s.departs(region)
+	s.gone = append(s.gone, region)
+	s.unreachable = true
+	s.rewire()
+	time.Sleep(pick(s.r, 0, 5*time.Second))
+
+	giveUp := func() {
+		time.Sleep(5 * time.Second)
+		s.dropped = append(s.dropped, region)
+		s.rewire()
+		time.Sleep(time.Minute)
+		s.vacate(region)
+		s.hadSides()
+		s.note(region + " has no share")
+	}
+	comeBack := func() {
+		s.note(region + " is back")
+		s.restarts(region)
+		s.gone = allBut(s.gone, region)
+		s.dropped = allBut(s.dropped, region)
+		s.rewire()
+		s.tell()
+	}
+	return stages{giveUp, pick(s.r, comeBack, func() { s.remove(region) })}
+}
+
+func (s *troubled) remove(region string) {
+	s.note(region + " is removed")
+	s.states[region] = quota.RegionRemoved
+	s.tell()
+
+	s.gone = append(s.gone, region)
+	s.dropped = append(s.dropped, region)
+	s.rewire()
+}
+
+func (s *troubled) drain(region string) stages {
+	s.departs(region)
 	s.states[region] = quota.RegionDraining
 	s.vacate(region)
-	s.meanwhile(append(s.serving(), region))
 
-	if s.r.IntN(2) == 0 {
+	resume := func() {
 		s.note(region + " resumes")
-		s.forgets(region)
+		s.restarts(region)
 		delete(s.states, region)
-	} else {
-		s.note(region + " is removed")
-		s.states[region] = quota.RegionRemoved
 		s.tell()
-		s.gone = append(s.gone, region)
-		s.split(s.gone, true)
 	}
-	s.tell()
+	return stages{pick(s.r, resume, func() { s.remove(region) }, func() { s.note(region + " stays drained") })}
 }
 
 // deploy replaces a region's nodes, one after the other.
-func (s *troubled) deploy(region string) {
-	for i := range s.nodes[region] {
+func (s *troubled) deploy(region string) stages {
+	for i, old := range s.nodes[region] {
 		s.replaceNode(region, i)
+		s.member(region, i).SetRegions(s.lists[old.Node]) // from its snapshot
 		s.tell()
 	}
+	return nil
 }
 
 // flood has another customer send far beyond their limit to one region.
-func (s *troubled) flood(region string) {
+func (s *troubled) flood(region string) stages {
 	var flooding sync.WaitGroup
 	for i := range 2 * s.capacity {
 		flooding.Go(func() {
@@ -299,12 +409,11 @@ func (s *troubled) flood(region string) {
 			_, _ = s.any(region).Check(context.Background(), regional.Request{Attributes: attributes{"k": "flood"}, Cost: 1})
 		})
 	}
-	s.meanwhile(s.serving())
-	flooding.Wait()
+	return stages{flooding.Wait}
 }
 
 // faultsOfShares are the faults of all other oracles. Some need a second region that serves.
-var faultsOfShares = map[string]func(*troubled, string){
+var faultsOfShares = map[string]func(*troubled, string) stages{
 	"lost coordinators": (*troubled).loseCoordinators,
 	"Redis outage":      (*troubled).loseRedis,
 	"emptied Redis":     (*troubled).emptyRedis,
@@ -315,6 +424,39 @@ var faultsOfShares = map[string]func(*troubled, string){
 	"drain":             (*troubled).drain,
 	"deploy":            (*troubled).deploy,
 	"flood":             (*troubled).flood,
+}
+
+// suffer plays faults. Each begins before or after those under way take their next stage.
+func (s *troubled) suffer(faults []string, corrections bool) {
+	var underWay []stages
+	for len(faults)+len(underWay) > 0 {
+		if len(faults) > 0 && (len(underWay) == 0 || s.r.IntN(4) > 0) {
+			underWay = append(underWay, s.begin(faults[0]))
+			faults = faults[1:]
+		} else {
+			next := s.r.IntN(len(underWay))
+			underWay[next][0]()
+			underWay[next] = underWay[next][1:]
+			s.note("a fault has ended or gone on")
+		}
+
+		underWay = slices.DeleteFunc(underWay, func(rest stages) bool { return len(rest) == 0 })
+		if len(underWay) == 1 || (len(underWay) > 1 && s.r.IntN(2) == 0) {
+			s.meanwhile(corrections)
+		}
+	}
+}
+
+// begin starts a fault in a region whose Redis answers, if another region is left to serve.
+func (s *troubled) begin(fault string) stages {
+	regions := s.serving(s.down...)
+	if len(regions) == 0 || len(s.serving()) < 2 {
+		return nil
+	}
+
+	region := pick(s.r, regions...)
+	s.note(fault + " in " + region)
+	return faultsOfShares[fault](s, region)
 }
 
 // takeTheRest takes all that any region gives.
@@ -330,8 +472,23 @@ func (s *troubled) takeTheRest() {
 	}
 }
 
-// playTrouble returns the tokens that a customer did not get, and the bounds, as fractions of the capacity.
-func playTrouble(t *testing.T, seed uint64, faults ...string) (lost, mayLose, mayGain float64, log string) {
+// takeOverdraftsLast is takeTheRest, and returns what only overdrafts have admitted.
+// They are a debt, and come on top of the bound.
+func (s *troubled) takeOverdraftsLast() (overdrawn float64) {
+	policy := s.policy
+	policy.Overdraft = new(false)
+	s.setPolicy(policy)
+	s.takeTheRest()
+	before := s.spent()
+
+	policy.Overdraft = nil
+	s.setPolicy(policy)
+	s.takeTheRest()
+	return s.spent() - before
+}
+
+// playTrouble returns the tokens that a customer did not get, and what an operator knows.
+func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) (lost float64, known incident, log string) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 7))
 
@@ -340,14 +497,12 @@ func playTrouble(t *testing.T, seed uint64, faults ...string) (lost, mayLose, ma
 			shift:  &shift{following: w, r: r, capacity: 100, cost: pick(r, 1, 1, 4)},
 			shares: map[string]float64{},
 			states: quota.RegionList{},
+			lists:  map[string]quota.RegionList{},
 		}
-		limit := chaos.Limit{Capacity: float64(s.capacity), Refill: float64(s.capacity) / 86400}
-		s.central = chaos.NewCentral(limit)
-
-		policy := quota.Policy{Numbers: numbersOf(limit), OnStoreFailure: pick(r, quota.Local, quota.Closed)}
-		policy.Enforcement = pick(r, "", "", "", quota.Leased)
-		w.mixLeases(seed)
-		w.setPolicy(policy)
+		s.central = chaos.NewCentral(chaos.Limit{Capacity: float64(s.capacity)})
+		w.policy = quota.Policy{OnStoreFailure: pick(r, quota.Local, quota.Closed), Enforcement: pick(r, "", "", "", quota.Leased)}
+		s.setLimit(s.capacity, 24*time.Hour)
+		w.mixLeases(seed / 2)
 		w.setRoundTrip(time.Duration(2+r.IntN(150)) * time.Millisecond)
 		for _, region := range w.names {
 			s.shares[region] = 1 / float64(len(w.names))
@@ -356,60 +511,58 @@ func playTrouble(t *testing.T, seed uint64, faults ...string) (lost, mayLose, ma
 		s.moveSomehow()
 
 		older := r.IntN(5) == 0
-		s.note(fmt.Sprintf("seed %d, %s %s, cost %d, values of 0.9.0: %t", seed, policy.OnStoreFailure, policy.Enforcement, s.cost, older))
+		s.note(fmt.Sprintf("seed %d, %s %s, cost %d, values of 0.9.0: %t", seed, w.policy.OnStoreFailure, w.policy.Enforcement, s.cost, older))
 		w.noStoredShares.Store(older)
 		if older || r.IntN(3) > 0 {
-			s.spendIn(s.serving())
+			s.spendSome()
 		}
-		if older { // values without a share start from their estimate
-			s.mayGain += limit.Capacity / 20
-			w.noStoredShares.Store(false)
+		w.noStoredShares.Store(false)
+
+		s.known = incident{capacity: float64(s.capacity), olderValues: older, unrepaired: len(faults) > 1}
+		s.suffer(faults, corrections)
+		time.Sleep(time.Duration(5+2*nodesPerRegion*len(w.names)) * time.Second) // the nodes repair a bucket in turn
+		s.moveSomehow()
+		if s.estimatesDiffer {
+			s.improvises(min(float64(s.capacity), s.takeOverdraftsLast()))
+		} else {
+			s.takeTheRest()
 		}
 
-		for _, name := range faults {
-			if regions := s.serving(); len(regions) > 1 {
-				region := pick(r, regions...)
-				s.note(name + " in " + region)
-				faultsOfShares[name](s, region)
-				time.Sleep(time.Duration(5+2*nodesPerRegion*len(w.names)) * time.Second) // the nodes repair a bucket in turn
-				s.moveSomehow()
-			}
-		}
-		s.takeTheRest()
-
-		lost = math.Trunc(s.central.Left(time.Now())) / limit.Capacity // nobody can spend less than a token
-		mayLose = 0.05 + (s.mayLose+w.lostInTransit())/limit.Capacity
-		mayGain = 0.05 + s.mayGain/limit.Capacity
-		for _, u := range s.unaware {
-			mayGain += u.largestShare
-		}
-		log = strings.Join(s.log, "\n")
+		lost = math.Trunc(s.central.Left(time.Now())) // nobody can spend less than a token
+		known = s.known
+		known.carried += w.lostInTransit()
+		log = fmt.Sprintf("%s\n%+v", strings.Join(s.log, "\n"), known)
 	})
-	return lost, mayLose, mayGain, log
+	return lost, known, log
 }
 
+// Even seeds play one fault, which the nodes must repair. Odd ones add up to two more, refunds and edits.
 func TestNoScheduleOfSharesAndFaultsChangesACustomersTotal(t *testing.T) {
 	t.Parallel()
 	names := slices.Sorted(maps.Keys(faultsOfShares))
 
-	for _, name := range names {
+	for i, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var least, most float64
 			for seed := range seeds(20) {
 				faults := []string{name}
-				if seed%2 == 1 {
-					r := rand.New(rand.NewPCG(seed, 8))
-					faults = append(faults, pick(r, names...), pick(r, names...))
+				mixed := seed%2 == 1
+				if mixed {
+					r := rand.New(rand.NewPCG(seed, uint64(8+i)))
+					for range pick(r, 0, 1, 1, 2, 2) {
+						faults = slices.Insert(faults, r.IntN(len(faults)+1), pick(r, names...))
+					}
 				}
 
-				lost, mayLose, mayGain, log := playTrouble(t, seed, faults...)
+				lost, known, log := playTrouble(t, seed, mixed, faults...)
+				mayLose, mayGain := known.bound()
 				assert.LessOrEqual(t, lost, mayLose, log)
 				assert.LessOrEqual(t, -lost, mayGain, log)
 				least = min(least, lost)
 				most = max(most, lost)
 			}
-			t.Logf("customers gained up to %.0f %% of the capacity, and lost up to %.0f %%", -100*least, 100*most)
+			t.Logf("customers gained up to %.0f tokens, and lost up to %.0f", math.Abs(least), most)
 		})
 	}
 }

@@ -1,0 +1,56 @@
+package regional_test
+
+// incident is what an operator knows of one customer's slow bucket after faults. All of it comes from
+// the schedule, the messages that it has lost, and the answers that the customer got. Amounts are in tokens.
+type incident struct {
+	// capacity is the largest that the bucket had, and edited the sum of its changes.
+	capacity, edited float64
+
+	// moved is the share that has changed hands since the first fault began.
+	moved float64
+	// turnover is what the customer spent or got back until the last fault ended, and refunded the latter.
+	turnover, refunded float64
+	// unrepaired says that faults overlapped, or met a refund.
+	unrepaired bool
+
+	// departures counts the regions that were drained or lost, and afterBurst those that went after a burst in several regions.
+	departures, afterBurst int
+	// restarts are the regions that began again with a full part.
+	restarts []*restart
+	// carried is the tokens in lost messages and in the part of a Redis that hung, and the refunds that failed.
+	carried float64
+	// improvised is what a policy that is not closed may admit without the tokens.
+	improvised float64
+	// refundedAway is the refunds that may not have reached a learned home.
+	refundedAway float64
+	// olderValues says that the parts were written without their shares.
+	olderValues bool
+}
+
+type restart struct {
+	region       string
+	largestShare float64
+}
+
+// bound adds up the rows of "Faults during a move" in docs/design/bounds.md.
+func (i *incident) bound() (mayLose, mayGain float64) {
+	either := i.capacity/20 + i.edited + i.carried
+	either += float64(i.departures-i.afterBurst)*(i.capacity/25+1) + float64(i.afterBurst)*i.capacity/4
+
+	if i.unrepaired {
+		moved := min(1, i.moved)
+		if i.departures > 0 {
+			moved = 1
+		}
+		either += moved * i.turnover
+	}
+
+	mayGain = either + i.improvised
+	for _, r := range i.restarts {
+		mayGain += r.largestShare * i.capacity
+	}
+	if i.olderValues {
+		mayGain += i.capacity / 20
+	}
+	return either + i.refundedAway, mayGain
+}
