@@ -21,8 +21,8 @@ type incident struct {
 	carried float64
 	// improvised is what a policy that is not closed may admit without the tokens.
 	improvised float64
-	// refundedAway is the refunds that may not have reached a learned home.
-	refundedAway float64
+	// homeAtRisk says that a learned home may have missed refunds, or lost them with its data.
+	homeAtRisk bool
 	// olderValues says that the parts were written without their shares.
 	olderValues bool
 }
@@ -45,6 +45,11 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 		either += moved * i.turnover
 	}
 
+	mayLose = either
+	if i.homeAtRisk {
+		mayLose += i.refunded
+	}
+
 	mayGain = either + i.improvised
 	for _, r := range i.restarts {
 		mayGain += r.largestShare * i.capacity
@@ -52,5 +57,5 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 	if i.olderValues {
 		mayGain += i.capacity / 20
 	}
-	return either + i.refundedAway, mayGain
+	return mayLose, mayGain
 }

@@ -37,8 +37,6 @@ type troubled struct {
 	burst bool
 	// estimatesDiffer says that sides may each have had a home, so that their last checks can overdraw.
 	estimatesDiffer bool
-	// unreachable says that a Redis or a region has been out of reach, and perhaps a learned home with it.
-	unreachable bool
 	// called are the regions that the customer has used. Only those can be their home.
 	called []string
 	known  incident
@@ -98,9 +96,6 @@ func (s *troubled) refundSome() {
 
 	s.known.turnover += tokens
 	s.known.refunded += tokens
-	if s.unreachable && s.policy.OnStoreFailure != quota.Closed && s.policy.Enforcement != quota.Leased {
-		s.known.refundedAway += tokens
-	}
 	s.known.unrepaired = true
 	s.note(fmt.Sprintf("refund of %g in %s, error %v", tokens, region, err))
 	time.Sleep(2 * time.Second)
@@ -215,9 +210,11 @@ func (s *troubled) meanwhile(corrections bool) {
 }
 
 // improvises allows a policy that is not closed to admit tokens that are out of its reach.
+// A learned home may be out of reach with them.
 func (s *troubled) improvises(tokens float64) {
 	if s.policy.OnStoreFailure != quota.Closed {
 		s.known.improvised += tokens
+		s.known.homeAtRisk = s.policy.Enforcement != quota.Leased
 	}
 }
 
@@ -284,7 +281,6 @@ func (s *troubled) loseRedis(region string) stages {
 	hangs := s.r.IntN(2) == 1
 	heal := map[bool]func() func(){false: s.redis[region].Refuse, true: s.redis[region].Hang}[hangs]()
 	s.down = append(s.down, region)
-	s.unreachable = true
 	s.improvises(float64(s.capacity)) // nodes lend from their memory, and nothing is written back
 	time.Sleep(pick(s.r, 0, 3*time.Second))
 
@@ -313,7 +309,6 @@ func (s *troubled) loseReports(string) stages {
 
 func (s *troubled) loseMessages(string) stages {
 	s.change(func() { s.lose = 0.15 })
-	s.unreachable = true
 	before := s.known.turnover
 
 	return stages{func() {
@@ -325,7 +320,6 @@ func (s *troubled) loseMessages(string) stages {
 func (s *troubled) partition(region string) stages {
 	began := time.Now()
 	s.apart = append(s.apart, region)
-	s.unreachable = true
 	s.rewire()
 	time.Sleep(pick(s.r, 0, 5*time.Second))
 
@@ -342,7 +336,6 @@ func (s *troubled) partition(region string) stages {
 func (s *troubled) loseRegion(region string) stages {
 	s.departs(region)
 	s.gone = append(s.gone, region)
-	s.unreachable = true
 	s.rewire()
 	time.Sleep(pick(s.r, 0, 5*time.Second))
 
