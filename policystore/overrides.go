@@ -162,7 +162,7 @@ func (e *overrideEdit) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("a temporary override wins until %s; remove it to apply this one now", t.Expires.UTC().Format(time.RFC3339)))
 	}
 	if effect := e.effectOnOverage(); effect != "" {
-		list = append(list, "one admitted check under this override "+effect+", even if it is then removed; to add units instead, use weir grant")
+		list = append(list, "as soon as one request passes, this override "+effect+". Removing the override does not undo that. To add units instead, use weir grant")
 	}
 	if e.calendar != nil {
 		if pending := describePending(e.rescheduledLimit()); pending != "" {

@@ -26,12 +26,12 @@ func Lint(policies []Policy) []string {
 		warn(p.deniesAll(), "has a limit of 0 and no match, so it denies every request without an override")
 		if p.Shared() && p.Capacity != nil && p.MaxWait == 0 {
 			least := math.Ceil(p.Refill() * DefaultBorrowWait.Seconds())
-			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly. A capacity of %.0f or more, or scope: regional, avoids it", least))
+			warn(float64(*p.Capacity) < least, fmt.Sprintf("its capacity is too small for its rate when regions share it, so some checks may be denied wrongly. A capacity of %.0f or more, or scope: regional, avoids it", least))
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
 		warn(p.Unlimited && (p.LockFor != 0 || p.Denial != Denial{}), "denial and lockFor have no effect without a limit, except on keys with an override")
-		warn(strings.Contains(p.Denial.Message+p.Denial.URL, "{"), "denial has no templates, so clients see its braces as they are")
-		warn(p.OnStoreFailure == Closed && p.Soft, "onStoreFailure: closed has no effect in a soft quota, which denies nothing unless a customer has a cap. Write open, and cap the meter with a hard quota")
+		warn(strings.Contains(p.Denial.Message+p.Denial.URL, "{"), "denial has braces, but Weir fills in no placeholders, so clients see them as they are")
+		warn(p.OnStoreFailure == Closed && p.Soft, "onStoreFailure: closed has no effect in a soft quota, which denies nothing unless a customer has a cap. Write open. To deny requests during an outage, add a closed quota without soft on the same meter")
 		warn(p.OnStoreFailure == Closed && p.Unlimited && p.OnMissingKey != MissingDeny, "onStoreFailure: closed has no effect without a limit, except on keys with an override; write open")
 		warn(p.BorrowWait != nil && !p.Shared() && p.SubBuckets <= 1, "borrowWait has no effect with scope: "+p.Scope+", which never waits for another region; remove it")
 		for _, attribute := range []string{"apiKey", ipAttribute} {

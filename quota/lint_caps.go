@@ -33,8 +33,9 @@ func lintCaps(policies []Policy) (warnings []string) {
 			continue
 		}
 		if capped := cappedBy(hard, index.mayOverlap(hard)); len(capped) > 0 && !accompanied(hard, capped) {
-			warnings = append(warnings, fmt.Sprintf("%s: can match without the soft quota %s. After one such check its own limit counts as included, "+
-				"so that period has no overage. Give both the same match, except and onMissingKey", hard.ID, capped[0].ID))
+			warnings = append(warnings, fmt.Sprintf("%s: can apply to a request that the soft quota %s does not apply to. "+
+				"After one such request, the bill takes the limit of %[1]s as its allowance, "+
+				"so that period has no overage. Give both policies the same match, except and onMissingKey", hard.ID, capped[0].ID))
 		}
 	}
 	return warnings

@@ -87,7 +87,7 @@ func lintPattern(attribute, pattern string) string {
 	case attribute == "apiKey" && pattern != "" && pattern != "*" && !isGatewayHash(pattern):
 		return "never matches behind a gateway, which sends the first 16 hex digits of the key's SHA-256. Write those, or use weir override set --api-key"
 	case attribute == knownAttribute && !slices.Contains([]string{"", "true", "*"}, pattern):
-		return `never matches; write "true" for customers of the directory, or "" for strangers`
+		return `never matches; write "true" for customers of the directory, or "" for all other callers`
 	case attribute == routeAttribute:
 		return lintRoute(pattern)
 	case attribute == ipAttribute && pattern != "" && !strings.Contains(pattern, "*"):

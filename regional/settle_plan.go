@@ -180,7 +180,7 @@ func (pl *planner) chargeOnMeter(k *check, meter string, ofCustomer func(*charge
 
 	switch all := pl.planOnMeter(k, meter, func(*quota.Policy) bool { return true }); {
 	case len(all) == 0:
-		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more; omit the receipt to correct the other limits", quota.ErrInvalid, meter)
+		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more. That usage cannot be corrected. To correct the request's other limits, omit the receipt", quota.ErrInvalid, meter)
 	case ofCustomer(&all[0]):
 		return &all[0], nil
 	}

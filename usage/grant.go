@@ -152,8 +152,8 @@ func (l *Ledger) reportedEntry(ctx context.Context, p *quota.Policy, customer []
 		return Entry{}, nil, err
 	}
 	if len(found) == 0 {
-		return Entry{}, nil, fmt.Errorf("%w: attributes: no customer with this digest has usage of meter %s in the current period; "+
-			"give the value that the customer's checks carry", quota.ErrInvalid, p.MeterName())
+		return Entry{}, nil, fmt.Errorf("%w: attributes: no customer with this digest has usage of meter %s in the current period. "+
+			"A digest is only a hash, so give the real id or API key", quota.ErrInvalid, p.MeterName())
 	}
 	blank = Entry{Account: found[0].Account, Unit: found[0].Unit}
 	if start := blank.Account.Start; !start.IsZero() {

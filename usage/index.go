@@ -108,11 +108,11 @@ func (c *indexCache) onMeter(ctx context.Context, policies *policystore.Store, m
 
 	p := meters(index.Set())[meter]
 	if p == nil {
-		return nil, fmt.Errorf("%w: meter: no quota counts on %.100q; give a quota's meter, or its id if it has none", quota.ErrNotFound, meter)
+		return nil, fmt.Errorf("%w: meter: no quota counts on %.100q; give a meter that weir usage top lists, or the id of a quota that names no meter", quota.ErrNotFound, meter)
 	}
 	for _, name := range p.Key {
 		if value := attributes[name]; value == "" || quota.IsDigest(value) {
-			return nil, fmt.Errorf("%w: attributes: meter %s counts by %s; give the value that checks carry", quota.ErrInvalid, meter, name)
+			return nil, fmt.Errorf("%w: attributes: meter %s counts by %s; add %[3]s=VALUE, as your gateway or app sends it", quota.ErrInvalid, meter, name)
 		}
 	}
 
@@ -127,7 +127,7 @@ func (c *indexCache) onMeter(ctx context.Context, policies *policystore.Store, m
 		return l.Policy.Algorithm != quota.Quota || l.Policy.MeterName() != meter || l.OtherAPIKey != ""
 	})
 	if len(limits) == 0 {
-		return nil, fmt.Errorf("%w: attributes: no quota of meter %s matches; add those that select the customer's quota, such as plan", quota.ErrInvalid, meter)
+		return nil, fmt.Errorf("%w: attributes: no quota of meter %s matches; add the attribute that picks the customer's quota, for example plan=pro", quota.ErrInvalid, meter)
 	}
 	return limits, nil
 }

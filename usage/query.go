@@ -81,7 +81,7 @@ var periodLabel = regexp.MustCompile(`^(lifetime|(year:\d{4}|month:\d{4}-(0[1-9]
 // checkFilter rejects mistakes that would otherwise look like a period without usage.
 func (l *Ledger) checkFilter(ctx context.Context, f Filter) error {
 	if f.Period != "" && !periodLabel.MatchString(f.Period) {
-		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, month:2026-12-bridge, year:2026 or lifetime", quota.ErrInvalid, f.Period)
+		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, year:2026 or lifetime. The short period after a change of billing day is month:2026-12-bridge", quota.ErrInvalid, f.Period)
 	}
 	if !f.EndsBefore.IsZero() && !f.EndsBefore.After(f.EndsFrom) {
 		return fmt.Errorf("%w: endsBefore: must be later than endsFrom", quota.ErrInvalid)

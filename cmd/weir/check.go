@@ -185,7 +185,7 @@ func decisionRows(d *weirv1.Decision) [][]string {
 	}
 	switch {
 	case d.GetSource() == source.Overdraft && d.GetAllowed():
-		rows = append(rows, []string{"  the tokens are not in this region yet; the bucket pays afterwards"})
+		rows = append(rows, []string{"  allowed before the other regions answered; the cost is taken from the limit afterwards"})
 	case d.GetUnchecked():
 		rows = append(rows, []string{"  the limit could not be checked, and may not be used up: Redis or another region did not answer"})
 	case d.GetSource() == source.Unconfirmed:

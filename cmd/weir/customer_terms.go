@@ -78,7 +78,7 @@ func (f *termFlags) addSchedule(e *directory.Edit) error {
 	if len(later) == 0 {
 		changesMore := len(f.caps)+len(f.cancel) > 0 || slices.ContainsFunc(directory.Fields, e.Changes)
 		if changesMore || len(e.Attributes) == 0 {
-			return errors.New("--at: only attributes can wait; give only NAME=VALUE, or name those that wait with --then")
+			return errors.New("--at: only attributes, such as plan, can be scheduled. Give only NAME=VALUE. To change other fields now, put the scheduled attributes after --then")
 		}
 		later, e.Attributes = e.Attributes, nil
 	}

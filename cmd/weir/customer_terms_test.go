@@ -24,7 +24,7 @@ func TestPendingChangesAndCaps(t *testing.T) {
 		{0, "set acme --cap pro=", "", "^updated customer acme\n$"},
 		{2, "set acme plan=free --at tomorrow", "", "--at: must be a time"},
 		{2, "set acme plan=free --at=", "", "--at: must be a time"},
-		{2, "set acme plan=free --at 1h --cap pro=1", "", "only attributes can wait"},
+		{2, "set acme plan=free --at 1h --cap pro=1", "", "only attributes, such as plan, can be scheduled"},
 		{2, "set acme --then plan=free", "", "--at: is missing"},
 		{1, "set acme plan=free --at 1h --meter pro", "", "omit it with any other time"},
 		{1, "set bolt plan=free --at period-end", "", "no period ends"},

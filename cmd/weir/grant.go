@@ -47,7 +47,7 @@ func (c *cli) grant() *cobra.Command {
 			verb = "already granted and withdrew"
 		}
 		if e.GetUsed() == 0 {
-			c.printWarnings([]string{"this customer has no reported usage in this period; if you expected some, check the key"})
+			c.printWarnings([]string{"this customer has no reported usage in this period; if you expected some, check that you named the right customer"})
 			c.noteUnhashedKey(r.GetAttributes())
 		}
 		return c.print(granted, []string{fmt.Sprintf("%s %d %s for %s; %s remaining", verb, r.GetAmount(), e.GetMeter(), e.GetPeriod(), unitsOrUnlimited(e.Remaining))})

@@ -45,7 +45,7 @@ func TestPolicyFill(t *testing.T) {
 		require.NoError(t, err)
 		return done.Warnings
 	}
-	const slow = "daily: callers keep what the lower limit left them, and need up to 24h to refill. To refill them at once, run:\n  weir policy fill daily"
+	const slow = "daily: the higher limit does not apply in full at once. Callers need up to 24h to refill to it. To refill them at once, run:\n  weir policy fill daily"
 
 	apply("10000", false)
 	assert.Empty(t, apply("1001", true))
@@ -53,7 +53,7 @@ func TestPolicyFill(t *testing.T) {
 	assert.Equal(t, []string{slow}, apply("10000", true))
 	assert.Contains(t, weir("rollback 1 --dry-run"), strings.ReplaceAll(slow, "\n", "\n2> "))
 	assert.Equal(t, 2, strings.Count(weir("rollback 1 --fill"), "filled for all subjects"))
-	assert.Contains(t, weir("rollback 1 --fill"), "fills none; weir policy fill")
+	assert.Contains(t, weir("rollback 1 --fill"), "raises no rate limit that can be refilled")
 	assert.Contains(t, weir("fill daily fast daily"), "revision 4 is in force")
 
 	set, err := editor.Store.Newest(ctx)

@@ -51,7 +51,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 	const credits = "- { id: credits, key: customer, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: closed }\n"
 	const flex = "- { id: flex, match: { plan: flex }, key: customer, algorithm: quota, limit: 0/month, overflow: credits, onStoreFailure: local }\n"
 	const deniesAll = "credits: has a limit of 0 and is no quota's overflow, so it denies everybody,"
-	const missesCredits = "flex: matches a value of plan that its overflow credits does not"
+	const missesCredits = "flex: applies to a value of plan that its overflow quota, credits, does not"
 	creditsFor := func(plan string) string {
 		return strings.Replace(credits, "key:", "match: { plan: "+plan+" }, key:", 1)
 	}
@@ -82,7 +82,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{try, strings.Replace(flex, "plan: flex", "plan: [flex, other]", 1) + creditsFor("flex"), missesCredits},
 		{try, strings.NewReplacer("plan: flex", "plan: [flex, other]", "0/month", "9/month").Replace(flex) + creditsFor("flex"), ""},
 		{try + " --replace", credits, deniesAll},
-		{try + " --delete flex", strings.Replace(credits, "0", "5", 1), "credits: is no longer an overflow, so it charges everybody"},
+		{try + " --delete flex", strings.Replace(credits, "0", "5", 1), "credits: is no longer an overflow, which is charged only when a plan is used up. It now charges everybody"},
 		{"policy delete flex", "", deniesAll},
 		{"policy rollback 5", "", ""},
 		{"policy rollback 6 --dry-run", "", deniesAll},

@@ -50,7 +50,7 @@ func TestTheOperatorSeesWhyASplitStandsStill(t *testing.T) {
 
 	t.Log("a node has lost the coordinator")
 	link.unplug()
-	s.awaitWait("not-heard", "the shares may not have reached us/us-1; check the link to the coordinators")
+	s.awaitWait("not-heard", "the shares may not have reached us/us-1. A share is a region's part of a limit. Check the link to the coordinators")
 }
 
 // awaitWait waits until weir status and the console give a reason why the policy closed waits, or none if it is empty.

@@ -45,7 +45,7 @@ func (c *cli) usageShow() *cobra.Command {
 			r.Customer = nil
 		}
 		if q != nil && len(q.meters()) == 0 {
-			fmt.Fprintf(c.err, "note: no quota or usage of customer %q is known; put a meter first to ask for that one\n", q.id)
+			fmt.Fprintf(c.err, "note: no quota or usage of customer %q is known. To look on one meter, run:\n  weir usage show METER customer=ID\n", q.id)
 			return c.print(&weirv1.GetUsageResponse{}, usageRows(r, nil)...)
 		}
 		if q != nil && len(q.meters()) > 1 {
@@ -88,7 +88,7 @@ func (c *call) getUsage(ctx context.Context, key *customerKey, r *weirv1.GetUsag
 // showMeters prints the first page of each of a customer's meters whose key the arguments determine.
 func (c *call) showMeters(ctx context.Context, key *customerKey, r *weirv1.GetUsageRequest, q *customerQuotas) error {
 	if r.GetPageToken() != "" {
-		return exitError{misuse, fmt.Errorf("--page-token: continues one meter; put one of %s first", strings.Join(q.meters(), ", "))}
+		return exitError{misuse, fmt.Errorf("--page-token: works for one meter at a time; name one of %s before the customer", strings.Join(q.meters(), ", "))}
 	}
 	all, rows := &weirv1.GetUsageResponse{}, [][]string{append([]string{"METER"}, usageRows(r, nil)[0]...)}
 	var refusal error

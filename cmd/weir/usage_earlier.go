@@ -89,7 +89,7 @@ func (c *call) refuseUnread(ctx context.Context, attributes map[string]string) e
 	uses := wire.NewVocabulary(policies).Uses
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
 		if _, read := uses[name]; !read && name != directory.CustomerAttribute && name != directory.KeyAttribute {
-			return fmt.Errorf("no policy reads the attribute %q; remove it, or call it customer if it is the id", name)
+			return fmt.Errorf("no policy reads the attribute %q; remove it. If its value is the customer's id, write customer=ID", name)
 		}
 	}
 	c.noteUnhashedKey(attributes)

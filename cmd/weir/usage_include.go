@@ -32,7 +32,8 @@ func (c *cli) usageInclude() *cobra.Command {
 			}
 			r.Attributes = name.GetAttributes()
 			if len(r.Attributes) == 0 { // the request would select the whole meter
-				return exitError{misuse, fmt.Errorf("the customer has no key on meter %s; give NAME=VALUE for each part of it", r.Meter)}
+				return exitError{misuse, fmt.Errorf("the customer's id does not identify a bill on meter %s. "+
+					"Give NAME=VALUE for each attribute in the key of its quota, which weir policy get shows", r.Meter)}
 			}
 		}
 

@@ -133,7 +133,7 @@ func TestConsoleShowsWhoWasDeniedAfterARestart(t *testing.T) {
 	assert.Contains(t, b.text("#denial-rows"), "ip=2001:db8:7::/48 · username="+markup)
 	b.inspect("denials")
 	b.follow("#denial-rows a[href*='subject?'][href*=trial]")
-	assert.Contains(t, b.text("main"), "Only the digest of this subject is known")
+	assert.Contains(t, b.text("main"), "Weir has kept only a hash")
 	b.open("denials?policy=login&since=1h")
 	b.follow("#denial-rows td.lead a")
 	b.await("[data-policy=login]", "of 2 left")

@@ -92,9 +92,9 @@ func (s shop) endsOverridesWithTheContractYear(t *testing.T) {
 	for want, r := range map[string]*weirv1.SetOverrideRequest{
 		"the key names no customer":       request("all-of-a-plan", "plan", "pro", unlimited),
 		"is not in the directory":         request("burst", "customer", "stranger", unlimited),
-		"a calendar cannot last":          request("pro", "customer", "contract", map[string]any{"resetDate": "03-15"}),
+		"would expire before it applies":  request("pro", "customer", "contract", map[string]any{"resetDate": "03-15"}),
 		"name one of calls":               changed(func(r *weirv1.SetOverrideRequest) { r.Meter = "cals" }),
-		"a removal cannot wait":           changed(func(r *weirv1.SetOverrideRequest) { r.Override.Numbers = nil }),
+		"a removal cannot be scheduled":   changed(func(r *weirv1.SetOverrideRequest) { r.Override.Numbers = nil }),
 		"cannot be combined with expires": changed(func(r *weirv1.SetOverrideRequest) { r.Override.Expires = timestamppb.Now() }),
 	} {
 		_, err := editor.SetOverride(t.Context(), r)

@@ -105,7 +105,7 @@ func (k *card) Remedy() string {
 	case k.Decision.GetSource() == regional.ByFailure && outage.KeptWhole(k.Policy):
 		return "Redis does not answer, so the nodes keep this limit in memory, and it is used up. Requests pass as it refills, or with a higher limit."
 	case k.Decision.GetSource() == regional.ByFailure:
-		return "Redis or the home region does not answer. Requests can pass when it is back."
+		return "Redis, or the region that keeps this limit, does not answer. Requests can pass when it is back."
 	case k.Decision.GetSource() == regional.ByDeadline:
 		return "The other regions did not answer in time. Look again."
 	case k.Decision.GetSource() == source.Unconfirmed:

@@ -109,9 +109,9 @@ var notices = map[string]string{
 
 	"sign-up":    "The customer is added.",
 	"add-key":    "The key is added.",
-	"revoke-key": "The key is revoked, or has its end.",
+	"revoke-key": "The key is revoked. If you chose a delay, it works until then.",
 
-	"revoke-overridden-key": "The key is revoked, or has its end. The customer's other keys do not get its override.",
+	"revoke-overridden-key": "The key is revoked. If you chose a delay, it works until then. The customer's other keys do not get its override.",
 
 	"drain-region":  "The region is drained. You can stop its nodes, and then remove it.",
 	"resume-region": "The region is active again.",

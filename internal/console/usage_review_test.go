@@ -114,7 +114,7 @@ func TestTheReviewOpensWithAPeriodThatHasEnded(t *testing.T) {
 
 		time.Sleep(25 * time.Hour)
 		apply(5000)
-		assert.Regexp(t, `(?s)acme.*The period ended while .* in revision \d+ by &lt;ann&gt;.*month:2000-01.*"Overage">3,500<.*"Planned">5,000<`,
+		assert.Regexp(t, `(?s)acme.*The period ended while .*in revision \d+ by &lt;ann&gt;.*month:2000-01.*"Overage">3,500<.*"Planned">5,000<`,
 			get(t, c, "usage-review").Body.String())
 	})
 }

@@ -33,7 +33,8 @@ func ChangingLives(poll func(context.Context) report.Lives) Check {
 		began = slices.DeleteFunc(began, func(t time.Time) bool { return time.Since(t) > livesMemory })
 		if len(began) > 0 && len(began) >= manyLives*len(known) && time.Since(began[len(began)-1]) < livesCalm {
 			f.warn("redis-lives", fmt.Sprintf("Redis has restarted, failed over or changed its replication id %d times since %s. "+
-				"Each time, quotas take more memory in Redis, and lifetime quotas never free it", len(began), began[0].UTC().Format(time.RFC3339)),
+				"Each time, Weir starts a further counter for each quota in use. "+
+				"That takes memory until the period ends, and lifetime quotas never free it", len(began), began[0].UTC().Format(time.RFC3339)),
 				"if redis-cli --rdb backs it up, use BGSAVE or set repl-backlog-ttl 0. Otherwise find out why it restarts. "+
 					"The warning ends 26 hours after the last time. See docs/operations.md#redis-backups")
 		}

@@ -41,7 +41,7 @@ func Regions(client *http.Client, own string, view func() *regional.View, index 
 			} else if took, err := roundTrip(ctx, client, v.URLs[nodes[rand.IntN(len(nodes))]]); err != nil {
 				f.fail("region-latency", fmt.Sprintf("cannot reach %s: %v", region, err), remedyFor(err, reachRemedy))
 			} else {
-				f.latency("region-latency", took, wait, region, setting, "raise borrowWait above two round trips, or use scope: replicated, which never waits")
+				f.latency("region-latency", took, wait, region, setting, "borrowWait is how long a request waits for another region. Raise it above two round trips, or use scope: replicated, which never waits")
 			}
 			return f
 		})

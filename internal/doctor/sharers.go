@@ -116,7 +116,7 @@ func sharedCounts(ids []string) (f Findings) {
 		return f
 	}
 
-	f.warn("redis-policies", "nodes with other policies or another secret use this Redis, and the id or meter of "+some(ids)+
+	f.warn("redis-policies", "nodes with other policies or another secret use this Redis. They also use the id or meter of "+some(ids)+
 		". Such policies share their counts, so the lower limit applies to both",
 		"give each environment, such as staging, its own Redis or database number with --redis, or its own ids and meters. "+
 			"Within one, give all nodes the same --policies and --secret")

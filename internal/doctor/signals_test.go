@@ -162,7 +162,7 @@ func TestALimitOfZeroIsOnlyANotice(t *testing.T) {
 		"only overrides":       {"{ id: invited, period: month, " + zero + " }", "^NOTICE policies .*invited: has a limit of 0.*$"},
 		"a plan that misses its credits": {
 			credits + ", { id: flex, match: { plan: flex }, period: month, overflow: credits, " + zero + " }",
-			"^WARNING policies .*flex: matches a value of plan",
+			"^WARNING policies .*flex: applies to a value of plan",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -68,7 +68,7 @@ func (s Limiter) check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 
 func (s Limiter) request(m *weirv1.CheckRequest) (regional.Request, error) {
 	if m.GetUseStoredKey() && !m.GetLook() {
-		return regional.Request{}, fmt.Errorf("%w: use_stored_key: is only for looks; set look, or send the apiKey", quota.ErrInvalid)
+		return regional.Request{}, fmt.Errorf("%w: use_stored_key: works only in a check that charges nothing; set look to true, or send the apiKey", quota.ErrInvalid)
 	}
 	r := regional.Request{
 		Attributes: s.attributesOf(m), Cost: costOrOne(m.Cost), Costs: m.GetCosts(), RequireRemaining: m.GetRequireRemaining(),

@@ -41,10 +41,10 @@ func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.S
 // missingEstimates only warns, since a caller may mean to add to what the check took.
 func missingEstimates(m *weirv1.SettleRequest) (warnings []string) {
 	if m.GetCost() > 0 && m.GetEstimate() == 0 && receipt.Shows(m.GetReceipt(), receipt.CostOne, receipt.CostSeveral) {
-		warnings = append(warnings, "estimate: is 0, so the cost was added to that of the check; send the check's cost to replace it")
+		warnings = append(warnings, "estimate: is 0, so the cost was added to that of the check. In later calls, send the check's cost as the estimate, so that the true cost replaces it")
 	}
 	if len(m.GetCosts()) > 0 && len(m.GetEstimates()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
-		warnings = append(warnings, "estimates: is missing, so the costs were added to those of the check; send the check's costs to replace them")
+		warnings = append(warnings, "estimates: is missing, so the costs were added to those of the check. In later calls, send the check's costs as the estimates, so that the true costs replace them")
 	}
 	return warnings
 }
@@ -91,10 +91,10 @@ func requireCosts(m *weirv1.RefundRequest) error {
 	switch {
 	case m.Cost != nil:
 	case receipt.Shows(m.GetReceipt(), receipt.CostSeveral, receipt.CostZero):
-		return fmt.Errorf("%w: cost: is missing, but the check did not cost 1, and a receipt holds no amount; send the check's cost", quota.ErrInvalid)
+		return fmt.Errorf("%w: cost: is missing, but the check did not cost 1, and Weir cannot tell what it cost; send the check's cost", quota.ErrInvalid)
 	case len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit):
-		return fmt.Errorf("%w: costs: is missing, but the check had costs by unit, and a receipt holds no amount. "+
-			"Send the check's costs, or only its cost to leave the units charged", quota.ErrInvalid)
+		return fmt.Errorf("%w: costs: is missing, but the check had costs by unit, and Weir cannot tell what they were. "+
+			"To refund everything, send the check's costs. To leave the costs by unit charged, send only cost", quota.ErrInvalid)
 	}
 	return nil
 }
@@ -102,8 +102,8 @@ func requireCosts(m *weirv1.RefundRequest) error {
 // missingCosts warns of what a Refund may have left charged.
 func missingCosts(m *weirv1.RefundRequest) (warnings []string) {
 	if m.Cost == nil && receipt.Shows(m.GetReceipt(), receipt.CostUnknown) {
-		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more. "+
-			"Refund the rest under another request id, and always send the check's cost")
+		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check may have cost more. Its receipt is from an older version of Weir, and does not say. "+
+			"If it did, refund the difference under another request id. Always send the check's cost")
 	}
 	if len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
 		warnings = append(warnings, "costs: is missing, so the check's costs by unit stay charged; send them to have them returned")
@@ -145,7 +145,7 @@ func (s Limiter) uncounted(a *regional.Adjustment, corrections []*weirv1.Correct
 	if len(fields) > 0 {
 		s.Limiter.Calls.UnmatchedCorrections.Inc()
 		warnings = append(warnings, strings.Join(fields, ", ")+": no policy counts this for these attributes, so it was not applied. "+
-			"Send the check's attributes and its receipt, which outlasts the removal of a key")
+			"Send the check's attributes and its receipt. The receipt works even after the API key was removed")
 	}
 	return warnings
 }

@@ -71,7 +71,7 @@ func TestARefundNeedsTheCostThatItsReceiptLacks(t *testing.T) {
 		"a part is named":            {check: costs{plain: several}, refund: costs{plain: new(int64(1))}, calls: 499},
 		"the units are named":        {check: costs{units: words}, refund: costs{units: words}},
 		"the units stay":             {check: costs{several, words}, refund: costs{plain: several}, warning: "costs: is missing", words: 20},
-		"a receipt of 0.8.0":         {check: costs{plain: several}, older: true, warning: "older receipt", calls: 499},
+		"a receipt of 0.8.0":         {check: costs{plain: several}, older: true, warning: "receipt is from an older version", calls: 499},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := refundedNode(t)

@@ -32,7 +32,7 @@ func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []s
 		notes = append(notes, fmt.Sprintf("no %s was given: all requests without one share this limit", v.MissingKey))
 	}
 	if v.Policy.MaxWait > 0 {
-		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; any debt is what those in line have taken", time.Duration(v.Policy.MaxWait)))
+		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; a debt is the part of the limit that is reserved for them", time.Duration(v.Policy.MaxWait)))
 	}
 	if v.LockFor > 0 {
 		lock, _ := v.Policy.LockFor.MarshalText() // does not fail
@@ -46,7 +46,7 @@ func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []s
 			notes = append(notes, fmt.Sprintf("region %s did not answer, so the figures are incomplete", p.GetRegion()))
 		}
 		if p.GetRemaining() < 0 && v.Policy.MaxWait == 0 {
-			notes = append(notes, fmt.Sprintf("region %s has an unpaid overdraft or settlement; the refill or other regions' tokens pay it", p.GetRegion()))
+			notes = append(notes, fmt.Sprintf("region %s has used more than its part of the limit. The refill or the other regions make up for it, so you need to do nothing", p.GetRegion()))
 		}
 		if p.GetHome() {
 			notes = append(notes, fmt.Sprintf("region %s holds the whole limit; checks in other regions ask it", p.GetRegion()))
@@ -69,7 +69,7 @@ func remedy(v *regional.Verdict) string {
 	case v.Allowed && v.Policy.MaxWait > 0 && v.Cost > 0 && missing > 0:
 		return fmt.Sprintf("cost %.0f would wait in line", v.Cost)
 	case v.Allowed && v.Source == source.Overdraft:
-		return fmt.Sprintf("cost %.0f would pass now, as an overdraft", v.Cost)
+		return fmt.Sprintf("cost %.0f would pass now, and be taken from the limit when the other regions answer", v.Cost)
 	case v.Allowed:
 		return fmt.Sprintf("cost %.0f would pass now", v.Cost)
 	case v.Source == regional.ByFailure && !isWhole(v):
@@ -83,7 +83,7 @@ func remedy(v *regional.Verdict) string {
 	case v.Account != nil:
 		return fmt.Sprintf("the quota has too little left until %s; add a top-up with weir grant, or raise the limit", v.Account.End.UTC().Format(time.RFC3339))
 	case v.Wait == regional.Never && v.Cost <= v.Capacity && v.Capacity > 0:
-		return fmt.Sprintf("cost %.0f is above this region's share, and borrowWait is 0s; lower the cost or allow borrowing", v.Cost)
+		return fmt.Sprintf("cost %.0f is above this region's share, and borrowWait is 0s. Lower the cost, or raise borrowWait so that the region can take from the others", v.Cost)
 	case v.Wait == regional.Never && v.Capacity == 0:
 		return "no request can pass a limit of 0; raise the limit, or delete the override that sets it"
 	case v.Wait == regional.Never:

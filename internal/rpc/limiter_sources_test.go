@@ -16,7 +16,7 @@ func TestAnUnconfirmedDenialDoesNotBlameTheCustomer(t *testing.T) {
 	p := &quota.Policy{}
 	v := &regional.Verdict{Limit: quota.Limit{Policy: p, Numbers: &p.Numbers, Capacity: 20}, Source: source.Unconfirmed, Wait: time.Second}
 	assert.Subset(t, notes(v, "", []*weirv1.RegionPart{{Region: "eu", Answered: new(true), Remaining: new(-8.3)}}), []string{
-		"region eu has an unpaid overdraft or settlement; the refill or other regions' tokens pay it",
+		"region eu has used more than its part of the limit. The refill or the other regions make up for it, so you need to do nothing",
 		"may pass when the other regions answer in time",
 	})
 }

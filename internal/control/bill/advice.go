@@ -65,12 +65,13 @@ func (r *Row) outcome(included quota.Amount) string {
 
 // uncountedSummary takes the times of the change, or "".
 func (v *Verdict) uncountedSummary(times string) string {
-	return fmt.Sprintf("%s did not count on this meter for a time.%s\nRequests of that time may have been free, or charged to credits or another meter.",
+	return fmt.Sprintf("For a time, %s was deleted or had another meter, so this bill may lack usage.%s\n"+
+		"Requests of that time may have been free, or charged to credits or another meter. Only your own logs can tell how many.",
 		v.Planned.Policy, times)
 }
 
 func (v *Verdict) uncountedRemedy() string {
-	return advise("Correct that on the invoice or with a top-up. Then, to end the review", includeCommand(v.Row, "--keep"))
+	return advise("Add the unbilled requests to the invoice, and return any credits with a top-up. Then, to end the review", includeCommand(v.Row, "--keep"))
 }
 
 // periodCommand corrects all rows that warn in a row's period.

@@ -65,14 +65,14 @@ func TestTheManualsExamplesAreTheFirstBills(t *testing.T) {
 func TestARowToReviewNamesItsCause(t *testing.T) {
 	for story, cause := range map[string]string{
 		"A plan of 10,000; 4,000 used; a move to a plan of 1,000; the month ends; a move to a plan of 500": `^acme was on plan "plan-10000" until 11 January 02:00 UTC, ` +
-			`and was then moved to "plan-1000" by shop\.\nChoose which allowance to bill\.$`,
-		"A plan of 1,000; an override of 5,000; 4,000 used; the override is removed": `^An override of plan-1000 had the limit 5000\. That lasted ` +
-			`from 11 January 01:00 UTC by cy until 11 January 03:00 UTC by cy\.\n`,
-		"A plan of 1,000; a new limit of 10,000; 4,000 used; a rollback": `still uses the higher limit\.\nplan-1000 had the limit 10000\. That lasted ` +
-			`from 11 January 01:00 UTC in revision 2 by ann until 11 January 03:00 UTC in revision 3 by bob\.\n`,
-		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": `^The period ended while .*\n.* had the limit 500\. That lasted from .* by ann until .* by bob\.\n`,
-		"A plan of 5,000; 1,000 used; `--amount 2000`; 2,000 used":                    `^The allowance was changed from 5000 to 2000 on 11 January 02:00 UTC by di\.\nUsage since`,
-		"A plan of 10,000 with credits; a new limit of 1,000; 3,000 used; a rollback": `(?s)^While plan-10000's limit was 1000, acme spent 3000 credits\..* by ann .*\n  weir grant credits customer=acme --amount 3000 --id \S+$`,
+			`and was then moved to "plan-1000" by shop\.\nThis bill has an allowance of 10000, but the plan gives 1000\. Choose which allowance to bill\.$`,
+		"A plan of 1,000; an override of 5,000; 4,000 used; the override is removed": `^An override of plan-1000 had a limit of 5000 for a time\. ` +
+			`That limit began on 11 January 01:00 UTC \(by cy\)\. It ended on 11 January 03:00 UTC \(by cy\)\.\n`,
+		"A plan of 1,000; a new limit of 10,000; 4,000 used; a rollback": `still uses the higher limit\.\nplan-1000 had a limit of 10000 for a time\. ` +
+			`That limit began on 11 January 01:00 UTC \(in revision 2 by ann\)\. It ended on 11 January 03:00 UTC \(in revision 3 by bob\)\.\n`,
+		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": `^The period ended while .*\n.* had a limit of 500 .* by ann\)\. It ended .* by bob\)\.\n`,
+		"A plan of 5,000; 1,000 used; `--amount 2000`; 2,000 used":                    `^An admin changed the allowance from 5000 to 2000 on 11 January 02:00 UTC \(by di\)\.\nThe customer has used more`,
+		"A plan of 10,000 with credits; a new limit of 1,000; 3,000 used; a rollback": `(?s)^While plan-10000's limit was 1000, acme spent 3000 credits\..* by ann\).*\n  weir grant credits customer=acme --amount 3000 --id \S+$`,
 	} {
 		t.Run(story, func(t *testing.T) {
 			inJanuary(t, func(t *testing.T, c *company) {
@@ -95,12 +95,12 @@ func TestAdviceOffersBothOutcomes(t *testing.T) {
 			`To bill an overage of 3000 \(1000 included\), run:\n.* --planned\nTo keep an overage of 0 \(10000 included\), run:\n.* --keep$`,
 		"A plan of 10,000; 600 used; a move to a plan of 1,000":                                `^$`,
 		"A plan of 1,000; 4,000 used; a move to a plan of 10,000":                              `^$`,
-		"A plan of 200 with credits; 1,000 used; a move to a plan of 10,000":                   `^acme spent 1000 credits under the former limit\. .* with weir grant\.$`,
-		"A plan of 2,000 with credits; a new limit of 200; 1,000 used; a rollback":             `already returned them.*\n.* --keep\n.* after the period ends.*\n.* --amount 1000`,
+		"A plan of 200 with credits; 1,000 used; a move to a plan of 10,000":                   `^acme spent 1000 credits under the former limit\. .* add a top-up of 1000, unless you already have\.$`,
+		"A plan of 2,000 with credits; a new limit of 200; 1,000 used; a rollback":             `already returned the credits.*\n.* --keep\n.* until the period ends.*\n.*\n.* --amount 1000`,
 		"A plan of 1,000; 4,000 used; the month ends; a move to a plan of 10,000":              `keeps its overage of 3000, .*\n.* an overage of 0 \(10000 included\)`,
 		"A plan of 1,000; 4,000 used; the month ends; 7 days pass; a move to a plan of 10,000": `^$`,
 		"A plan of 1,000; 400 used; the month ends; a move to a plan of 10,000":                `^$`,
-		"A plan of 3,000; 2,000 used; the meter is mistyped; a rollback":                       `needs a review\.\nplan-3000 did not count on this meter`,
+		"A plan of 3,000; 2,000 used; the meter is mistyped; a rollback":                       `needs a review\.\nFor a time, plan-3000 was deleted or had another meter`,
 	} {
 		t.Run(story, func(t *testing.T) {
 			inJanuary(t, func(t *testing.T, c *company) {

@@ -55,28 +55,38 @@ func (g *Reading) owners(ctx context.Context, verdicts []*Verdict) ([]*directory
 func (g *Reading) causes(ctx context.Context, v *Verdict, owner *directory.Customer) (causes []string, err error) {
 	switch set := v.Inclusion; {
 	case v.outgrewInclusion():
-		causes = []string{fmt.Sprintf("The allowance was changed from %s to %s%s.\nUsage since then has added to the overage.",
-			amountText(set.InForce), amountText(set.Amount), moment("on", set.At, by(set.By))), chooseAllowance}
+		causes = []string{fmt.Sprintf("An admin changed the allowance from %s to %s%s.\nThe customer has used more since, so that decision now costs them more than the admin could see.",
+			amountText(set.InForce), amountText(set.Amount), moment("on", set.At, by(set.By))), v.choice()}
 	case v.endedUnder != nil && v.amountInDoubt():
-		causes = []string{v.endedUnder.summary, v.endedUnder.detail, chooseAllowance}
+		causes = []string{v.endedUnder.summary, v.endedUnder.detail, v.choice()}
 	case v.SparedByCheck(), v.amountInDoubt(), v.warns():
 		causes, err = g.changesBehindCheck(ctx, v, owner)
 		causes = causes[:min(len(causes), mostChanges)]
-		if v.mistake != nil {
+		switch {
+		case v.mistake != nil:
 			causes = slices.Insert(causes, 0, v.mistake.summary)
-		} else if len(causes) == 0 {
+		case v.endedUnder != nil:
+			causes = slices.Insert(causes, 0, v.endedUnder.summary)
+		case len(causes) == 0:
 			causes = []string{customerName(v.Row) + " had a larger allowance for a part of the period."}
 		}
-		causes = append(causes, chooseAllowance)
+		causes = append(causes, v.choice())
 	}
 
 	if u := v.uncounted; u != nil {
-		causes = append(causes, v.uncountedSummary(u.describe()), v.uncountedRemedy())
+		causes = append(causes, v.uncountedSummary(u.describe("That")), v.uncountedRemedy())
 	}
 	if c := v.credits; c != nil {
 		causes = append(causes, c.summary, c.cut.describe(), c.remedy)
 	}
 	return causes, err
+}
+
+func (v *Verdict) choice() string {
+	if v.plan == v.Included() {
+		return fmt.Sprintf("This bill has the allowance that the plan gives, %s, so you only need to confirm it.", amountText(v.plan))
+	}
+	return fmt.Sprintf("This bill has an allowance of %s, but the plan gives %s. %s", amountText(v.Included()), amountText(v.plan), chooseAllowance)
 }
 
 // changesBehindCheck lists the former limits that a row includes, or else its changes of plan.
@@ -141,7 +151,7 @@ func (g *Reading) changesOfPlan(ctx context.Context, r *Row, customer string) (c
 }
 
 func (l pastLimit) describe() string {
-	return fmt.Sprintf("%s had the limit %s.%s", l.Policy, amountText(l.Amount), l.span.describe())
+	return fmt.Sprintf("%s had a limit of %s for a time.%s", l.Policy, amountText(l.Amount), l.span.describe("That limit"))
 }
 
 // moment returns "" for a time that is not known.
@@ -149,7 +159,10 @@ func moment(preposition string, t time.Time, change string) string {
 	if t.IsZero() {
 		return ""
 	}
-	return strings.TrimSuffix(fmt.Sprintf(" %s %s %s", preposition, t.UTC().Format("2 January 15:04 UTC"), change), " ")
+	if change != "" {
+		change = " (" + strings.TrimSpace(change) + ")"
+	}
+	return fmt.Sprintf(" %s %s%s", preposition, t.UTC().Format("2 January 15:04 UTC"), change)
 }
 
 // by returns "" for a change that needed no token.

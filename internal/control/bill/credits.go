@@ -85,11 +85,13 @@ func (v *Verdict) takenBy(cut undoneLimit, restored restoration, set quota.Set) 
 
 	switch {
 	case taken.units > 0:
-		taken.summary = fmt.Sprintf("While %s's limit was %s, %s spent %d credits.", cut.Policy, amountText(cut.Amount), customerName(v.Row), taken.units)
+		taken.summary = fmt.Sprintf("While %s's limit was %s, %s spent %d credits.\nThe limit was changed back to %s, which would have covered that usage.",
+			cut.Policy, amountText(cut.Amount), customerName(v.Row), taken.units, amountText(cut.meant))
 		taken.remedy = creditsRemedy(set, v.Row, taken, restored.nextID)
 	case taken.surplus > 0:
-		taken.summary = fmt.Sprintf("%s got %d credits back, and then also used that much of %s's allowance.", customerName(v.Row), taken.surplus, cut.Policy)
-		taken.remedy = advise("Charge for those credits yourself if you wish. Then, to end the review", includeCommand(v.Row, "--keep"))
+		taken.summary = fmt.Sprintf("%s got %d credits back, because the allowance of %s should have covered that usage.\n"+
+			"They have since spent that part of the allowance on other requests, so %[2]d units were free.", customerName(v.Row), taken.surplus, cut.Policy)
+		taken.remedy = advise("Add those units to the invoice yourself if you wish. Then, to end the review", includeCommand(v.Row, "--keep"))
 	default:
 		return nil
 	}
@@ -101,14 +103,15 @@ func creditsRemedy(set quota.Set, r *Row, taken *takenCredits, id string) string
 	keep := includeCommand(r, "--keep")
 	grant, possible := grantCommand(set, r, taken, id)
 	if !possible {
-		return advise("A top-up cannot return them now, so refund them yourself, once. Then, to end the review", keep)
+		return advise("A top-up cannot return the credits, since their period has ended, or their quota is gone or has another key.\n"+
+			"Refund them in your billing system, unless you already have. Then, to end the review", keep)
 	}
 
-	purpose := "To return them"
+	purpose := "To return the credits and end the review"
 	if !r.Ended(time.Now()) {
-		purpose = "To return them, best after the period ends and the number is final"
+		purpose = "The number can fall until the period ends, so it is best to wait and read this review again.\n" + purpose
 	}
-	return advise("If you have already returned them, or do not want to", keep) + "\n" + advise(purpose, grant)
+	return advise("If you have already returned the credits, or do not want to", keep) + "\n" + advise(purpose, grant)
 }
 
 // grantCommand gives credits back to the overflow quota of a row's plan.

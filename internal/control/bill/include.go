@@ -72,7 +72,8 @@ func (b *Book) Include(ctx context.Context, c Correction, changed func(before *V
 		return left, fmt.Errorf("%w: meter %s has no such row in %s; check the customer and the period with weir usage export",
 			quota.ErrNotFound, c.Meter, period)
 	case c.Planned && !hasPlanned:
-		return left, fmt.Errorf("%w: planned: %s has no planned amount, as for any period that ended before the upgrade; give a customer and an amount",
+		return left, fmt.Errorf("%w: planned: Weir does not know the plans of %s. An older version of Weir did not record them when a period ended. "+
+			"Name a customer, and give their allowance as the amount",
 			quota.ErrInvalid, period)
 	}
 	return left, nil

@@ -157,7 +157,7 @@ func (g *Reading) nameTouched(ctx context.Context, meter string, since time.Time
 	list := named.list("need a review.\n" + advise("To list them", "weir usage include "+meter+" --period PERIOD --dry-run"))
 	if withinPlan > 0 {
 		list = append(list, fmt.Sprintf("meter %s: bills that still use the higher limit, and have no overage yet: %d.\n", meter, withinPlan)+
-			advise("If the higher limit was a mistake, their later overage would be too low. To correct them", "weir usage include "+meter))
+			advise("If the higher limit was a mistake, their later overage would be too low. To take it off all these bills", "weir usage include "+meter))
 	}
 	return list, err
 }

@@ -95,7 +95,7 @@ func (p *replanner) withChange(ctx context.Context, r *Row, c LostChange) (_ Pla
 }
 
 func (p *replanner) warn(r *Row, customer string, planned Planned) {
-	fact := fmt.Sprintf("%s keeps its allowance of %s.\nThe restore lost a change of customer %s that gives %s.\n",
+	fact := fmt.Sprintf("%s keeps its allowance of %s.\nThe restore of the database lost a change of customer %s. With that change, the allowance would be %s.\n",
 		billText(r), amountText(r.Planned.Amount), customer, amountText(planned.Amount))
-	p.warnings.add(fact + advise("If that change took effect before the period ended", includeCommand(r, "--amount UNITS")))
+	p.warnings.add(fact + advise("If the change was made before the period ended, set that allowance. To do so", includeCommand(r, "--amount UNITS")))
 }

@@ -28,13 +28,16 @@ func (s span) atEndOf(r *Row) bool {
 	return s.from.Before(r.Account.End) && !s.until.Before(r.Account.End)
 }
 
-// describe returns a sentence to append to another, or "" if no time is known.
-func (s span) describe() string {
-	times := moment("from", s.from, s.setBy) + moment("until", s.until, s.endedBy)
-	if times == "" {
-		return ""
+// describe gives each known end of the span a sentence, to append to others.
+func (s span) describe(subject string) (text string) {
+	if !s.from.IsZero() {
+		text = " " + subject + " began" + moment("on", s.from, s.setBy) + "."
+		subject = "It"
 	}
-	return " That lasted" + times + "."
+	if !s.until.IsZero() {
+		text += " " + subject + " ended" + moment("on", s.until, s.endedBy) + "."
+	}
+	return text
 }
 
 // wayBack is a pair of equal entries in a history, by position. It undoes those between them.
@@ -184,8 +187,9 @@ func (g *Reading) planRestored(ctx context.Context, rows []*Row) (map[*Row]*undo
 		for r, amount := range amounts {
 			ends[r] = &undoneEnd{
 				meant: amount, since: key.under.restored.from,
-				summary: "The period ended under quotas that were later changed back.",
-				detail:  fmt.Sprintf("%s set the limit to %s.%s", r.Planned.Policy, amountText(r.Planned.Amount), key.under.describe()),
+				summary: fmt.Sprintf("When the period ended, %s set the allowance to %s.\nThe quotas were later changed back, to ones that give %s.",
+					r.Planned.Policy, amountText(r.Planned.Amount), amountText(amount)),
+				detail: "Other quotas were in force for a time." + key.under.describe("That"),
 			}
 		}
 	}

@@ -77,7 +77,8 @@ func (b *Book) nameUnreached(ctx context.Context, rows []*Row, named *warnings) 
 	}
 
 	for _, customer := range slices.Sorted(maps.Keys(spent)) {
-		named.add(fmt.Sprintf("%s spent %d credits under the former limit. If that limit was a mistake, return them once with weir grant.", customer, spent[customer]))
+		named.add(fmt.Sprintf("%s spent %d credits under the former limit. They stay spent. "+
+			"If that limit was a mistake, add a top-up of %[2]d, unless you already have.", customer, spent[customer]))
 	}
 	return nil
 }

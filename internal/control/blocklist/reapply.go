@@ -69,7 +69,7 @@ func (e *Editor) keepAway(ctx context.Context, vocabulary wire.Vocabulary, c Cha
 	if err != nil {
 		return err
 	}
-	return cmp.Or(e.Log.Record(ctx, []policystore.AuditEntry{entry}), fmt.Errorf("%w; if the restore has lost it, weir restore apply will respect this removal", notFound))
+	return cmp.Or(e.Log.Record(ctx, []policystore.AuditEntry{entry}), fmt.Errorf("%w. A restore of the database may have lost it. Your removal is recorded, so weir restore apply will not bring it back", notFound))
 }
 
 // Compare lists how the blocks that a node had before a restore differ from the stored ones, with digests for secret values.

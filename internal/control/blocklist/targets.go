@@ -38,7 +38,7 @@ func (e *Editor) target(ctx context.Context, vocabulary wire.Vocabulary, attribu
 			return t, nil, err
 		}
 		if name.Attributes[attribute] == "" {
-			return t, nil, fmt.Errorf("%w: value: stands for a value of %s, not of %.100s; block that attribute", quota.ErrInvalid,
+			return t, nil, fmt.Errorf("%w: value: is the hash of a value of %s, not of %.100s; block that attribute", quota.ErrInvalid,
 				strings.Join(slices.Sorted(maps.Keys(name.Attributes)), " and "), attribute)
 		}
 		value = name.Attributes[attribute]
@@ -70,7 +70,7 @@ func (e *Editor) target(ctx context.Context, vocabulary wire.Vocabulary, attribu
 func blockable(vocabulary wire.Vocabulary, attribute string) error {
 	describesRequest := func(name string) bool { return name == "route" || strings.HasPrefix(name, directory.ReservedPrefix) }
 	if describesRequest(attribute) {
-		return fmt.Errorf("%w: attribute: %.100s names no client; deny such requests with a policy that has capacity: 0", quota.ErrInvalid, attribute)
+		return fmt.Errorf("%w: attribute: %.100s describes a request, not a client, so it cannot be blocked. Deny such requests with a policy that has capacity: 0", quota.ErrInvalid, attribute)
 	}
 	if vocabulary.Uses[attribute] > 0 {
 		return nil

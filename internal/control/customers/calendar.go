@@ -230,7 +230,7 @@ func (r *rules) yearWarning(c *directory.Customer) string {
 	if c.BillingYearStart == "" || slices.ContainsFunc(r.customerMeters(), yearly) {
 		return ""
 	}
-	return "no yearly quota has a key that starts with customer, so the start of the billing year has no effect yet"
+	return "the start of the billing year is stored, but has no effect yet. It needs a quota with period: year and key: customer"
 }
 
 // calendarWarnings says where a customer's calendar does not apply yet. It follows a change that has succeeded, so it never fails.

@@ -32,7 +32,8 @@ func (r *rules) capProblems(e *directory.Edit, old *directory.Customer) (problem
 		case p == nil:
 			problem = fmt.Sprintf("no quota counts on this meter; the meters are %q", slices.Sorted(maps.Keys(r.meters)))
 		case sets && !directory.TakesCap(p):
-			problem = "needs an enforced quota with key: customer; add one, which may be unlimited, and cap its meter"
+			problem = "a cap needs a quota with key: customer that is not a shadow policy, and this meter has none. " +
+				"Add such a quota, which may be unlimited. Then set the cap on that quota's meter"
 		default:
 			continue
 		}

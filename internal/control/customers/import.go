@@ -118,8 +118,8 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 			fmt.Sprintf("revoked keys of these customers stay revoked: %s; to bring them back, use --restore-keys or weir customer key add", &run.withRevoked))
 	}
 	if run.withOutdated.count > 0 {
-		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("the import would undo a change that was cancelled or has come due, "+
-			"so these customers keep their values: %s. To apply it, use --restore-changes or weir customer set", &run.withOutdated))
+		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("the file schedules a change that has since been cancelled or made, "+
+			"so these customers keep their values: %s. To apply the file anyway, use --restore-changes or weir customer set", &run.withOutdated))
 	}
 	if run.withDropped.count > 0 {
 		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("new values cancel pending changes of these customers: %s", &run.withDropped))
@@ -310,7 +310,7 @@ func (m *importer) checkTerms(e *directory.Edit, old, c *directory.Customer) {
 			m.warn(m.rules.editWarning(name, s.Value))
 		}
 		if _, pending := keyFold(c.Pending, name); !pending {
-			m.warn(fmt.Sprintf("the next value of %s holds at once, since its time has passed or it is the present one", name))
+			m.warn(fmt.Sprintf("the scheduled value of %s applies now, since its time has passed or the customer already has that value", name))
 		}
 	}
 	for _, warning := range append(m.rules.capWarnings(c), m.rules.lostLimitWarning(c)) {

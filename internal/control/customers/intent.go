@@ -106,5 +106,5 @@ func (s *Store) keepAway(ctx context.Context, id string, in intent, by Author, n
 	}); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w; if the restore has lost it, weir restore apply will respect this removal", notFound)
+	return fmt.Errorf("%w. A restore of the database may have lost it. Your removal is recorded, so weir restore apply will not bring it back", notFound)
 }

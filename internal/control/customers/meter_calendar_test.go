@@ -114,7 +114,7 @@ func yearFrom(date string) directory.Edit {
 func TestAYearStartsOnTheContractsDate(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		b := onTrial(t)
-		assert.Contains(t, b.set(t, yearFrom("01-02")).Warnings[0], "no yearly quota")
+		assert.Contains(t, b.set(t, yearFrom("01-02")).Warnings[0], "needs a quota with period: year")
 		b.apply(t, yearlyPlan)
 
 		b.set(t, directory.Edit{ID: "acme", Details: directory.Details{BillingDay: 15}, Clear: []string{directory.FieldBillingYearStart}})

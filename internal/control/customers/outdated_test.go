@@ -12,7 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 )
 
-const keptWarning = "would undo a change that was cancelled or has come due, so these customers keep their values: acme."
+const keptWarning = "schedules a change that has since been cancelled or made, so these customers keep their values: acme."
 
 // terms returns acme's plan, and the next one.
 func (b *bundle) terms(t *testing.T) [2]string {

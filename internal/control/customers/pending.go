@@ -117,7 +117,7 @@ func (r *rules) scheduleWarnings(e *directory.Edit, old, c *directory.Customer) 
 		}
 	}
 	if len(before) > 0 && len(c.Pending) > len(e.Schedule) && old.Calendar() != c.Calendar() {
-		warnings = append(warnings, "pending changes keep their time under the new calendar; cancel those for the end of a period, and schedule them again")
+		warnings = append(warnings, "the billing period changes, but pending changes keep their time. If one was meant for the end of a period, cancel it and schedule it again")
 	}
 	return appendWarning(warnings, r.lostLimitWarning(c))
 }

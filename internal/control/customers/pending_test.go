@@ -101,7 +101,7 @@ func TestInvalidChangesAndCapsAreRefused(t *testing.T) {
 		"weir.cap.calls: cannot be -1":           {Caps: map[string]int64{"calls": -1}},
 		"weir.cap.pro: no quota counts":          {Caps: map[string]int64{"pro": 1}},
 		"weir.cap.cals: no quota counts":         {RemoveCaps: []string{"cals"}},
-		"weir.cap.per-user: needs an enforced":   {Caps: map[string]int64{"per-user": 1}},
+		"weir.cap.per-user: a cap needs a quota": {Caps: map[string]int64{"per-user": 1}},
 		"weir.cap.calls: is both set and remove": {Caps: map[string]int64{"calls": 1}, RemoveCaps: []string{"calls"}},
 	} {
 		e.ID = "acme"

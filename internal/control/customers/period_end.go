@@ -38,8 +38,8 @@ func (s *Store) dated(ctx context.Context, rules *rules, e directory.Edit, expec
 		}
 		if spelled, replaces := keyFold(c.Pending, name); replaces && c.Pending[spelled].At.Before(at) {
 			at = c.Pending[spelled].At
-			warnings = append(warnings, fmt.Sprintf("%s changes at %s, before the period ends, since the change that was pending had that time. "+
-				"To wait longer, give a time or cancel that change first", spelled, at.Format(time.RFC3339)))
+			warnings = append(warnings, fmt.Sprintf("%s changes at %s, before the period ends. A change of it was already scheduled for that time, and yours replaces only the value. "+
+				"To wait longer, give a time, or cancel the scheduled change first", spelled, at.Format(time.RFC3339)))
 		}
 		schedule[name] = directory.Scheduled{Value: change.Value, When: directory.When{At: at}}
 	}

@@ -46,8 +46,8 @@ type Lost struct {
 }
 
 // ErrUntraced refuses to undo changes that the audit log does not describe.
-var ErrUntraced = fmt.Errorf("%w: more than %d customers were imported after the restore, and cannot be told from lost changes. "+
-	"Correct the listed customers by hand or with another import", quota.ErrInvalid, auditedEdits)
+var ErrUntraced = fmt.Errorf("%w: more than %d customers were imported after the restore, so applying the lost changes could undo that import. "+
+	"Make the changes that weir restore status lists by hand, or with another import", quota.ErrInvalid, auditedEdits)
 
 // Compare lists the lost changes.
 func (s *Store) Compare(ctx context.Context, earlier Earlier) (Lost, error) {
@@ -243,17 +243,18 @@ func (r *reapplier) noteChange(w *Write, kept *directory.Customer) {
 
 // replan corrects the periods that were closed without the lost changes, and returns warnings.
 func (r *reapplier) replan(ctx context.Context, last time.Time) []string {
-	const remedy = "if a period has ended since the backup, compare planned in the JSON export with the plans of the changed customers"
+	const remedy = "If a period has ended since the backup, check the bills of the changed customers. " +
+		"In the JSON export, the field planned must be the allowance of their plan"
 
 	// A repeated apply would find no change, so this does not end with the caller.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ImportTime)
 	defer cancel()
 	warnings, err := r.store.ledger.Bills().Replan(ctx, r.changed, last)
 	if err != nil {
-		warnings = append(warnings, fmt.Sprintf("cannot correct the planned amounts; %s: %v", remedy, err))
+		warnings = append(warnings, fmt.Sprintf("cannot correct the allowances of ended periods: %v. %s", err, remedy))
 	}
 	if r.unplanned > 0 {
-		warnings = append(warnings, fmt.Sprintf("the planned amounts of %d changed customers were not checked; %s", r.unplanned, remedy))
+		warnings = append(warnings, fmt.Sprintf("the allowances of %d changed customers were not checked. %s", r.unplanned, remedy))
 	}
 	return warnings
 }

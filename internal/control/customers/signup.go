@@ -69,7 +69,7 @@ func successor(c *directory.Customer, h keyhash.Hash, others []directory.Key, ke
 		given.Key.Ends = last
 	} else {
 		given.Warnings = []string{"the new key never ends, although the old one was to end at " + last.Format(time.RFC3339) +
-			". To keep an end, use keepEnd (--keep-end), or remove the new key after a delay"}
+			". To make a new key expire then too, use keepEnd (--keep-end). For this key, set an expiry with weir customer key remove --after"}
 	}
 	return given
 }

@@ -268,7 +268,7 @@ func testGuessableKeys(t *testing.T, b *bundle) {
 	ended := onPlan("ended", "pro", "pending")
 	ended.Keys[0].Ends = time.Now().Add(-time.Hour)
 	result := b.load(t, false, onPlan("a", "pro", "key-1", "Revoked"), onPlan("b", "pro", "#REF!"), onPlan("c", "pro", "key-2"), ended)
-	want := fmt.Sprintf(": a (%s), b (%s); remove", keyhash.Of("Revoked"), keyhash.Of("#REF!"))
+	want := fmt.Sprintf(": a (%s), b (%s); to remove", keyhash.Of("Revoked"), keyhash.Of("#REF!"))
 	assert.Contains(t, fmt.Sprint(result.Warnings), want)
 	concerns, err := b.Concerns(t.Context())
 	require.NoError(t, err)

@@ -34,6 +34,7 @@ func doubleCharges(nodes []*weirv1.Traffic, window string) []*weirv1.Hint {
 	}
 	return []*weirv1.Hint{{Message: fmt.Sprintf(
 		"%d checks %s had the stage plan, but %d had the stage address and %d had none. "+
+			"A request should be checked once in each stage: by address before login, and by plan after it. "+
 			"If a gateway checks the same requests without a stage, they are charged twice. "+
 			"Have the gateway send weir.stage=address",
 		plan, window, address, unstaged)}}

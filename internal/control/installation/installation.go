@@ -65,7 +65,7 @@ func (s Store) Adopt(ctx context.Context, id, author, message string) (former st
 		return former, err
 	}
 	if s.isAbandoned(id) {
-		return "", fmt.Errorf("%w: installation: no node waits for %s any more, and the nodes that follow this database would stop doing so. "+
+		return "", fmt.Errorf("%w: installation: no running node belongs to %s any more. Adopting that id would disconnect the nodes that use this database now. "+
 			"Nothing needs to be adopted, unless that installation has other nodes, which you must start first", quota.ErrInvalid, id)
 	}
 

@@ -48,13 +48,13 @@ func TestALostChangeCountsOnlyForPeriodsThatEndedAfterIt(t *testing.T) {
 	}{
 		"a downgrade before the end":          {restored: "pro", kept: "payg", last: before, bill: small},
 		"a downgrade at period-end":           {restored: "pro", kept: "pro", pending: atTheEnd("payg"), last: before, bill: large},
-		"a downgrade that may follow the end": {restored: "pro", kept: "payg", last: after, bill: large, warning: "of 5000.\nThe restore lost a change of customer acme that gives 1000"},
+		"a downgrade that may follow the end": {restored: "pro", kept: "payg", last: after, bill: large, warning: "of 5000.\nThe restore of the database lost a change of customer acme. With that change, the allowance would be 1000"},
 		"a downgrade and a later override":    {restored: "pro", kept: "payg", last: before, override: 10, bill: large, warning: "keeps its allowance of 5000"},
 
 		"an upgrade before the end":          {restored: "payg", kept: "pro", last: before, bill: large},
 		"an upgrade at period-end":           {restored: "payg", kept: "payg", pending: atTheEnd("pro"), last: before, bill: small},
 		"an upgrade until period-end":        {restored: "payg", kept: "pro", pending: atTheEnd("payg"), last: before, bill: large},
-		"an upgrade that may follow the end": {restored: "payg", kept: "pro", last: after, bill: small, warning: "of 1000.\nThe restore lost a change of customer acme that gives 5000"},
+		"an upgrade that may follow the end": {restored: "payg", kept: "pro", last: after, bill: small, warning: "of 1000.\nThe restore of the database lost a change of customer acme. With that change, the allowance would be 5000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			monthly(t, func(t *testing.T, c *company) {

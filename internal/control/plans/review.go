@@ -124,15 +124,15 @@ func (f *effect) add(e *bill.Row, was, will bill.Offer, after quota.Set) {
 func (f *effect) warnings(meter string) (list []string) {
 	if f.erased > 0 {
 		list = append(list, fmt.Sprintf("meter %s: this raise erases an overage of %d for %s, since the new limit counts for the whole period. "+
-			"To keep the overage, raise the limit when the next period begins", meter, f.erased, &f.spared))
+			"To keep the overage, raise the limit when the next period begins. If you have already raised it, run:\n  weir policy rollback REVISION", meter, f.erased, &f.spared))
 	}
 	if f.cutOff.count > 0 {
 		list = append(list, fmt.Sprintf("meter %s: this change cuts off %s, whose usage has reached the new limit. "+
 			"To let them continue, give them an override or a grant", meter, &f.cutOff))
 	}
 	if f.overflowed.count > 0 {
-		list = append(list, fmt.Sprintf("meter %s: this change moves %s to their overflow quota, since their usage has reached the new limit. "+
-			"It cuts off those who have nothing left there", meter, &f.overflowed))
+		list = append(list, fmt.Sprintf("meter %s: this change moves %s to their overflow quota, such as credits, since their usage has reached the new limit. "+
+			"It cuts off those who have nothing left there. To let them continue, give them an override or a grant", meter, &f.overflowed))
 	}
 	return list
 }

@@ -47,7 +47,7 @@ func TestPeriodsThatEndedBeforeTheUpgradeKeepTheirFigures(t *testing.T) {
 	rows, _ := c.export()
 	ended := bill.Correction{Meter: "calls", Customer: rows[0].Customer, Period: rows[0].Period, Planned: true}
 	_, err := c.Ledger.Bills().Include(t.Context(), ended, func(*bill.Verdict, *bill.Row) {})
-	require.ErrorContains(t, err, "give a customer and an amount")
+	require.ErrorContains(t, err, "Name a customer, and give their allowance")
 	ended.Planned = false
 	ended.Amount = new(int64(5000))
 	c.include(ended)

@@ -84,7 +84,7 @@ func (e *Editor) Fill(ctx context.Context, p *quota.Policy, key []string, actor 
 }
 
 func notFilled(cause string) error {
-	return fmt.Errorf("%w: the override is saved, but the limit was not filled: %s; try again", quota.ErrUnavailable, cause)
+	return fmt.Errorf("%w: the override is saved, but the caller's remaining requests were not reset to the new limit: %s; try again", quota.ErrUnavailable, cause)
 }
 
 // SetAndFill is SetOverride and then Fill. It warns of the nodes that did not confirm the override.

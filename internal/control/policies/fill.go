@@ -39,7 +39,8 @@ func (e *Editor) fillRaised(before, after quota.Set) (fill.Plan, error) {
 		}
 	}
 	if len(plan.Policies) == 0 {
-		plan.Warnings = append(plan.Warnings, "fill: this rollback raises no bucket that can be filled, so it fills none; weir policy fill ID needs no rollback")
+		plan.Warnings = append(plan.Warnings, "fill: has no effect, since this rollback raises no rate limit that can be refilled. "+
+			"To give all callers of a policy their whole limit again, run:\n  weir policy fill ID")
 	}
 	return plan, checkFills(after, plan.Policies)
 }
@@ -60,8 +61,8 @@ func checkFills(set quota.Set, ids []string) error {
 		case p == nil:
 			return fmt.Errorf("%w: fill: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
 		case !fill.Possible(p):
-			return fmt.Errorf("%w: fill: policy %s is neither a sliding log nor a token bucket without maxWait. "+
-				"Raise its limit, or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
+			return fmt.Errorf("%w: fill: policy %s cannot be refilled for all callers. That works only for sliding logs, and for token buckets without maxWait. "+
+				"Raise its limit, or reset one caller with weir reset --policy %[2]s", quota.ErrInvalid, id)
 		}
 	}
 	return nil

@@ -174,7 +174,7 @@ func (k overrideKeys) literalPairs(o *quota.Override) (warnings []string) {
 	if p := k.set.Policy(o.Policy); p != nil && o.Numbers != nil {
 		for i, name := range p.Key[:min(len(p.Key), len(o.Key))] {
 			if strings.HasPrefix(o.Key[i], name+"=") {
-				warnings = append(warnings, fmt.Sprintf("key: the value of %s starts with %q and was stored so; a key holds only the values", name, name+"="))
+				warnings = append(warnings, fmt.Sprintf("key: the value of %s starts with %q and was stored with that prefix. If that is a mistake, remove this override, and set it again with the value alone", name, name+"="))
 			}
 		}
 	}

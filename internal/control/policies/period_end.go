@@ -26,7 +26,7 @@ func (e *Editor) PeriodEnd(ctx context.Context, o quota.Override, meter string) 
 	if n := o.Numbers; n.TimeZone != "" || n.ResetDay != 0 || n.ResetDate != "" {
 		return time.Time{}, &directory.FieldError{
 			Field:   expiresField,
-			Problem: "a calendar cannot last for only the current period; set it in a standing override, or give a time",
+			Problem: "a reset day or time zone starts with the next period, so this override would expire before it applies. Omit the expiry, or give a later time",
 		}
 	}
 

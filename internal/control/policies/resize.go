@@ -65,7 +65,7 @@ func (r resize) recoveryWarning() string {
 	if !fill.Possible(r.is) {
 		remedy = "To refill one caller who has no requests waiting, run:\n  weir reset --policy " + r.is.ID + " NAME=VALUE"
 	}
-	return fmt.Sprintf("%s: callers keep what the lower limit left them, and need up to %s to refill. %s", r.is.ID, wait, remedy)
+	return fmt.Sprintf("%s: the higher limit does not apply in full at once. Callers need up to %s to refill to it. %s", r.is.ID, wait, remedy)
 }
 
 func (r resize) cutWarning() string {

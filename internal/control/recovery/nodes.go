@@ -63,7 +63,8 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 		return nil, warnings, err
 	}
 	if best.head.GetTrailFull() {
-		warnings = append(warnings, fmt.Sprintf("node %s cannot remember more changes, so those that a further restore loses will not be listed. Apply and acknowledge this restore first", best.name))
+		warnings = append(warnings, fmt.Sprintf("node %s has no room to keep more changes. If the database is restored again, Weir cannot list all that is lost. "+
+			"Finish the review of this restore soon, with:\n  weir restore apply\n  weir restore acknowledge", best.name))
 	}
 	return &Copy{Node: best.name, Time: best.time(), Blocks: best.blocks, Customers: n.customers(ctx, best.name, best.url), Trail: best.trail}, warnings, nil
 }

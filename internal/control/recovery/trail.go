@@ -108,7 +108,8 @@ type laterChanges struct {
 	warnings  []string
 }
 
-const lostImport = "a further restore has lost a large import, of which only the first customers are known; repeat it after weir restore apply"
+const lostImport = "the database was restored a second time, and lost a large import. Weir knows only its first customers. " +
+	"Import that file again after weir restore apply"
 
 // later returns the copy's trail, and then the changes that only the database has.
 func (r *Review) later(ctx context.Context, c *Copy) (later laterChanges, err error) {

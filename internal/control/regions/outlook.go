@@ -42,7 +42,7 @@ func explainWait(w *share.Wait) string {
 	case share.PolicyFile:
 		return "--policies is set on " + firstFew(w.Names) + "; use --coordinator instead"
 	case share.NotHeard:
-		return "the shares may not have reached " + firstFew(w.Names) + "; check the link to the coordinators"
+		return "the shares may not have reached " + firstFew(w.Names) + ". A share is a region's part of a limit. Check the link to the coordinators"
 	case share.Refill:
 		return "the policy has subBuckets or borrowWait: 0s, so " + nextStep
 	}

@@ -39,7 +39,7 @@ func (i *importer) setLimit(p *quota.Policy, l *ruleLimit) {
 		return
 	}
 	p.Algorithm, p.Period, p.Numbers = quota.Quota, period, quota.Numbers{Limit: &requests}
-	i.note(p.ID, fmt.Sprintf("is a quota, which resets %s and records each subject's usage; with --long-windows %s, it %s", reset, Buckets, bucket))
+	i.note(p.ID, fmt.Sprintf("is a quota, which resets %s and records each caller's usage. With --long-windows %s, it %s", reset, Buckets, bucket))
 }
 
 // numbers reports false for an unknown unit.

@@ -25,7 +25,8 @@ func IdleOverdraft(p *quota.Policy, regions int) (problem, remedy string, found 
 	if !asks || p.Capacity == nil || *p.Capacity >= int64(regions) {
 		return "", "", false
 	}
-	problem = fmt.Sprintf("%s: overdraft has no effect on a capacity of %d in %d regions. One region keeps each bucket, and onStoreFailure decides when it answers too late",
+	problem = fmt.Sprintf("%s: overdraft has no effect on a capacity of %d in %d regions. So small a limit is not divided, so one region keeps it for each caller. "+
+		"If that region answers too late, onStoreFailure decides",
 		p.ID, *p.Capacity, regions)
 	return problem, fmt.Sprintf("remove overdraft, or raise the capacity to %d", regions), true
 }

@@ -18,7 +18,8 @@ type missedOverflow struct {
 
 // Problem implements Mistake.
 func (m missedOverflow) Problem() string {
-	return fmt.Sprintf("%s: matches a value of %s that its overflow %s does not. So it denies those requests at its own limit, even if they have credits",
+	return fmt.Sprintf("%s: applies to a value of %s that its overflow quota, %s, does not apply to. "+
+		"So those requests are denied at the limit of %[1]s, even if they have credits",
 		m.quota, m.attribute, m.overflow)
 }
 

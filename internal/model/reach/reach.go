@@ -29,8 +29,8 @@ func Warnings(before, after []quota.Policy) (warnings []string) {
 			warnings = append(warnings, is.ID+": "+text)
 		}
 		if wasOverflow[is.ID] && !isOverflow[is.ID] {
-			warnings = append(warnings, fmt.Sprintf("%s: is no longer an overflow, so it charges %s from their first request. "+
-				"If that is a mistake, restore the quota that named it", is.ID, everybodyWith(selectors(is))))
+			warnings = append(warnings, fmt.Sprintf("%s: is no longer an overflow, which is charged only when a plan is used up. It now charges %s from their first request. "+
+				"If that is a mistake, put overflow: %[1]s back into the plan's quota", is.ID, everybodyWith(selectors(is))))
 		}
 	}
 	return slices.Concat(warnings, newDenials(before, after), newMissedOverflows(before, after), newCaughtPlans(before, after))

@@ -45,8 +45,8 @@ type refusal struct {
 func JoinInstallation(ctx context.Context, id string, claim func(context.Context, string) (string, error)) (*Installation, error) {
 	i := &Installation{claim: claim, id: id}
 	if own, owner := i.ClaimRedis(ctx); own != "" && owner != "" && own != owner {
-		return nil, fmt.Errorf("%w: --redis: installation %s uses this Redis, but the snapshot belongs to installation %s; "+
-			"give each installation its own Redis or database number, or delete the snapshot to move this node to the other installation", quota.ErrInvalid, owner, own)
+		return nil, fmt.Errorf("%w: --redis: installation %s uses this Redis, but the snapshot belongs to installation %s. "+
+			"Give each installation its own Redis or database number. To move this node to the other installation, delete the snapshot", quota.ErrInvalid, owner, own)
 	}
 	return i, nil
 }

@@ -126,7 +126,7 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	warnings, err := set(ctx, o, remove)
 	warnings = append(warnings, name.Warnings...)
 	if m.GetStanding() != nil { // no error, since programs send back what they have listed
-		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
+		warnings = append(warnings, "standing: was ignored, since this field is only for responses. To change the override without an expiry, send it in a call of its own")
 	}
 	response.Warnings = warnings
 	return response, err
@@ -138,7 +138,7 @@ func checkPeriodEnd(req *weirv1.SetOverrideRequest) error {
 		return fmt.Errorf("%w: meter: is for an override that expires at the end of a period; omit it", quota.ErrInvalid)
 	case !req.GetPeriodEnd():
 	case o.GetNumbers() == nil:
-		return fmt.Errorf("%w: periodEnd: a removal cannot wait; set the numbers that last until then", quota.ErrInvalid)
+		return fmt.Errorf("%w: periodEnd: a removal cannot be scheduled. To end an override with the period, set it again with its numbers and periodEnd", quota.ErrInvalid)
 	case o.GetExpires() != nil:
 		return fmt.Errorf("%w: periodEnd: cannot be combined with expires; give one of them", quota.ErrInvalid)
 	}

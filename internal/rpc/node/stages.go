@@ -26,8 +26,8 @@ func lateAddressLimits(policies []quota.Policy) (hints []*weirv1.Hint) {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == "ip" || name == "route" })
 		slices.Sort(names)
 		hints = append(hints, &weirv1.Hint{Policy: p.ID, Message: fmt.Sprintf(
-			"policy %s counts by ip, but its conditions on %q put it in the stage %s. So requests that fail authentication never reach it; "+
-				"to limit those, use a policy that names only ip and route",
+			"policy %s counts by ip, but its conditions on %q put it in the stage %s, which is checked after login. So requests that fail authentication never reach it. "+
+				"To limit those, use a policy that names only ip and route",
 			p.ID, slices.Compact(names), stage.Plan)})
 	}
 	return hints

@@ -32,7 +32,8 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 	}
 	for _, r := range l.Calls.LargeRecords() {
 		out.Hints = append(out.Hints, &weirv1.Hint{Policy: r.Account.Policy, Message: fmt.Sprintf(
-			"the usage of %q on meter %s (%s) is kept in %d parts in region %s, which slows refunds and reports. It stays exact, and a new period or meter starts afresh",
+			"the usage of %q on meter %s (%s) is spread over %d counters in region %s, which restarts and outages of Redis have added. "+
+				"That slows refunds and reports, but the total stays exact. You need to do nothing, and a new period starts afresh",
 			r.Account.Customer, r.Account.Meter, r.Account.Period, r.Writers, l.Region)})
 	}
 	out.Hints = append(out.Hints, bypassedLeases(l.Calls.LeasedWithID(), t.Matched)...)
@@ -68,8 +69,8 @@ func bypassedLeases(withID, matched map[string]int64) (hints []*weirv1.Hint) {
 	for _, id := range slices.Sorted(maps.Keys(withID)) {
 		if withID[id] >= minChecksWithID && 2*withID[id] > matched[id] {
 			hints = append(hints, &weirv1.Hint{Policy: id, Message: "policy " + id +
-				" is leased, but most of its recent checks on a node carried a request id, and each of those needs Redis. " +
-				"Send no ids: set auto_request_ids=False in Python, or autoRequestIds: false in TypeScript"})
+				" is leased, so that nodes can decide without Redis. But most of its recent checks on a node carried a request id, and each of those needs Redis. " +
+				"If a retried check may count twice, send no ids: set auto_request_ids=False in Python, or autoRequestIds: false in TypeScript"})
 		}
 	}
 	return hints

@@ -23,7 +23,7 @@ func (o InstallationError) Cause() string {
 // Remedy names the ways out.
 func (o InstallationError) Remedy() string {
 	if o.Unsettled {
-		return "wait: if no other node of that installation uses the Redis, this node joins the database within 25 s"
+		return "wait: if no other node of that installation uses the Redis, this node starts to use the new database within 25 s"
 	}
 	return fmt.Sprintf("correct the coordinator's --postgres, or the node's --coordinator or --redis.\nIf that database replaces the former one, run:\n  weir restore adopt %s\n"+
 		"To move the node to the other installation, stop it, delete its snapshot and give it that installation's Redis", o.Node)

@@ -100,7 +100,7 @@ func TestALargeRecordWorksAndDoctorNamesIt(t *testing.T) {
 		l.requireExact()
 		hints := fleet.Hints([]*weirv1.Traffic{services.Traffic(n.Limiter), services.Traffic(l.slot(l.hosts["us"][1]).Load().Limiter)})
 		require.Len(l.t, hints, 1)
-		require.Contains(l.t, hints[0].GetMessage(), `["acme"] on meter calls (month:2027-01) is kept in 601 parts in region us`)
+		require.Contains(l.t, hints[0].GetMessage(), `["acme"] on meter calls (month:2027-01) is spread over 601 counters in region us`)
 	})
 }
 

@@ -168,7 +168,7 @@ func TestAnUnlimitedOverrideWarnsAndIsNamedInTheExport(t *testing.T) {
 
 		o := override{tenant: "acme", offer: "payg", limit: new(int64(unlimited))}
 		assert.Equal(t, []string{
-			"one admitted check under this override ends the overage of the whole period, even if it is then removed; to add units instead, use weir grant",
+			"as soon as one request passes, this override ends the overage of the whole period. Removing the override does not undo that. To add units instead, use weir grant",
 			"this erases an overage of 3000, since the new limit counts for the whole period. To charge for it, add it to the invoice yourself",
 		}, l.setOverride(o))
 		l.checkNow(acme("payg", 1, "us"))

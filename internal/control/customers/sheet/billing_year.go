@@ -131,7 +131,7 @@ func (s *Sheet) refuseTwoReadings(row int, c *Column, text string) {
 	}
 
 	month, day := anniversary.MonthAndDay(text)
-	s.refuse(row, c, fmt.Sprintf("%s is %d %s in Weir's form, but %s by --date-order dmy; write a whole date, such as 2027-%s",
+	s.refuse(row, c, fmt.Sprintf("%s is %d %s if the month comes first, but %s by --date-order dmy; write a whole date, such as 2027-%s",
 		text, day, month, dayFirst.Format("2 January"), dayFirst.Format("01-02")))
 }
 

@@ -47,7 +47,7 @@ func TestABillingYearWithTwoReadings(t *testing.T) {
 		order sheet.DateOrder
 		want  string
 	}{
-		"day first":        {"01-07", sheet.DayFirst, "01-07 is 7 January in Weir's form, but 1 July by --date-order dmy; write a whole date, such as 2027-07-01$"},
+		"day first":        {"01-07", sheet.DayFirst, "01-07 is 7 January if the month comes first, but 1 July by --date-order dmy; write a whole date, such as 2027-07-01$"},
 		"without the flag": {"01-07", "", "^01-07$"},
 		"month first":      {"01-07", sheet.MonthFirst, "^01-07$"},
 		"only one reading": {"03-15", sheet.DayFirst, "^03-15$"},

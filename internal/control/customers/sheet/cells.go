@@ -67,7 +67,7 @@ func (s *Sheet) readKeys(t table, cells []cell) (keys []rowKey) {
 		}
 	}
 	if lacksKey {
-		s.refuse(t.row(), s.column(directory.FieldKey), "the row has an end but no API key; give the key, or remove the end")
+		s.refuse(t.row(), s.column(directory.FieldKey), "the row has an expiry date but no API key; give the key, or remove the date")
 	}
 	return keys
 }

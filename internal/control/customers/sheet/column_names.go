@@ -86,8 +86,8 @@ func (s *Sheet) nameColumns(h *header) (err error) {
 
 		switch {
 		case c.likeField:
-			s.Warnings = append(s.Warnings, fmt.Sprintf("column %s is an attribute, which starts no billing year; "+
-				"for that, write dates such as 03-15, and add --column @%[1]s=%s", letters(c.Number), field))
+			s.Warnings = append(s.Warnings, fmt.Sprintf("column %s is stored as a plain attribute, and does not set the billing year. "+
+				"To set it, write dates such as 03-15, and add --column @%[1]s=%s", letters(c.Number), field))
 		case isField:
 			c.Name = field
 		case !c.chosen && keyHeading.MatchString(plain(c.Heading)):

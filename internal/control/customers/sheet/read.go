@@ -197,7 +197,7 @@ func (s *Sheet) survey(h *header) error {
 func (s *Sheet) surveyKeys(h *header) {
 	columns := slices.DeleteFunc(slices.Clone(s.Columns), func(c Column) bool { return !c.isKey() })
 	if ends := s.find(directory.FieldKeyEnds); ends != nil && len(columns) > 1 {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("column %s ends all keys of its row; give a key with another end a row of its own", letters(ends.Number)))
+		s.Warnings = append(s.Warnings, fmt.Sprintf("column %s sets the expiry of all keys in its row. If a key expires at another time, give it a row of its own", letters(ends.Number)))
 	}
 	if len(columns) == 0 || s.options.KeysAsWritten {
 		return

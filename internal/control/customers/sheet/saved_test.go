@@ -53,7 +53,7 @@ func TestBillingYearsAsSpreadsheetsSaveThem(t *testing.T) {
 		"LibreOffice nl-NL":      {march: "15-03-27", april: "1-04-27", order: sheet.DayFirst},
 		"LibreOffice fr-FR":      {march: "15/03/2027", april: "01/04/2027"},
 		"LibreOffice ja-JP":      {march: "27/3/15", april: "27/4/1", want: "year of two digits"},
-		"LibreOffice ko-KR":      {march: "27년 3월 15일", april: "27년 4월 1일", want: "is an attribute, which starts no billing year"},
+		"LibreOffice ko-KR":      {march: "27년 3월 15일", april: "27년 4월 1일", want: "plain attribute, and does not set the billing year"},
 		"en-US":                  {march: "3/15/2027", april: "4/1/2027"},
 		"de-DE":                  {march: "15.03.2027", april: "01.04.2027"},
 		"ja-JP":                  {march: "2027/3/15", april: "2027/04/01"},

@@ -46,7 +46,7 @@ func Export(w io.Writer, page func(after string) (directory.Found, error)) error
 		}
 		for name := range namedCells(c) {
 			if !used[name] {
-				return errors.New("a customer gained an attribute, pending change or cap without a column during the export; repeat it")
+				return errors.New("a customer changed during the export, and now needs a column that the file lacks; export again")
 			}
 		}
 		if err := writeCustomer(out, c, attributes); err != nil {
