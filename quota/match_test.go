@@ -148,7 +148,7 @@ func TestLintKnowsWhatNodesSet(t *testing.T) {
 		return strings.Join(quota.Lint(single(t, "key: [ip], match: {"+match+"}").Set().Policies), "")
 	}
 	assert.Empty(t, lint(`weir.known: ""`)+lint("weir.known: true"))
-	assert.Contains(t, lint("weir.known: false"), `"" for strangers`)
+	assert.Contains(t, lint("weir.known: false"), `"" for all other callers`)
 	assert.Contains(t, lint(`weir_known: ""`), "nodes set weir.known")
 }
 
