@@ -9,6 +9,8 @@
 //
 // TestForgetfulLives has no oracle. It lets Redis, nodes and the database lose usage, and compares the export with its gaps.
 //
+// TestLaggingLives crosses a period's start with a slow ledger, while nodes stop and crash. Its oracle is the list of admitted checks.
+//
 // TestTwinLives plays each life twice: on healthy stores, and with outages of Redis, deploys and full nodes. The invoices must agree.
 // So must those of TestLeasedTwinLives, which plays each life on exact and on leased quotas.
 //

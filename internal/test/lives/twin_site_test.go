@@ -43,6 +43,10 @@ const sitePolicies = `
 - { id: credits, match: { plan: credits }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: prepaid, match: { plan: prepaid }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: hourly, match: { plan: hourly }, key: k, algorithm: quota, period: hour, limit: 50000, onStoreFailure: local }
+- { id: address, match: { plan: guides }, key: ip, limit: 120000/min, onStoreFailure: local }
+- { id: guides-rate, match: { plan: guides }, key: k, limit: 60000/min, onStoreFailure: local }
+- { id: guides, match: { plan: guides }, key: k, algorithm: quota, period: hour, limit: 1000000, onStoreFailure: local }
+- { id: metered, match: { plan: metered }, key: k, algorithm: quota, period: hour, limit: 10000, soft: true, onStoreFailure: local }
 - { id: budget, match: { plan: budget }, key: k, algorithm: quota, period: month, limit: 1000000, onStoreFailure: local }
 - { id: tokens, match: { plan: tokens }, key: k, algorithm: quota, period: month, limit: 100000000000, onStoreFailure: local }
 - { id: large, match: { plan: large }, key: k, algorithm: quota, period: month, limit: 1000000000, enforcement: leased, onStoreFailure: local }
@@ -78,6 +82,7 @@ type site struct {
 	listeners   sync.Map // *listener by host
 	ledgerDown  atomic.Bool
 	ledgerTakes atomic.Int64 // a time.Duration
+	usageTakes  atomic.Int64 // the same, only for requests with usage
 	// ledgerLocked holds up the reports. rows counts their records, and calls all requests between servers.
 	ledgerLocked atomic.Bool
 	rows, calls  atomic.Int64
@@ -169,6 +174,9 @@ func (l siteLedger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageReques
 	for len(r.GetUsages()) > 0 && l.site.ledgerLocked.Load() {
 		time.Sleep(100 * time.Millisecond)
 	}
+	if len(r.GetUsages()) > 0 && !background.Sleep(ctx, time.Duration(l.site.usageTakes.Load())) {
+		return nil, ctx.Err()
+	}
 	time.Sleep(time.Duration(l.site.ledgerTakes.Load()))
 	l.site.rows.Add(int64(len(r.GetUsages())))
 	return l.Ledger.ReportUsage(ctx, r)
@@ -222,6 +230,13 @@ func (s *site) stop(pods ...*pod) {
 		p.stopClaims()
 		p.Close()
 	})
+}
+
+// crash ends a node that reaches nobody any more.
+func (s *site) crash(p *pod) {
+	p.killed.Store(true)
+	p.listener.hung.Store(true)
+	s.stop(p)
 }
 
 // replace stops some nodes together, and starts their successors.

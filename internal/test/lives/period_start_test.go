@@ -1,0 +1,184 @@
+package lives
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/usage"
+)
+
+// nextHour returns the start of the next period of the hourly plans.
+func nextHour() time.Time { return time.Now().Truncate(time.Hour).Add(time.Hour) }
+
+// hourlyRow names a row of the export.
+type hourlyRow struct {
+	customer string
+	start    int64
+}
+
+// hourlySale is an admitted check.
+type hourlySale struct {
+	hourlyRow
+	at   time.Time
+	cost int64
+}
+
+// laggingLife is a site, and the list of all that it has admitted.
+type laggingLife struct {
+	*site
+	random *rand.Rand
+
+	mu    sync.Mutex
+	sales []hourlySale
+}
+
+func (l *laggingLife) check(p *pod, plan string, customer int, cost int64) {
+	name := strconv.Itoa(customer)
+	at := time.Now()
+	attributes := map[string]string{"k": name, "ip": "192.0.2." + name, "plan": plan}
+
+	a, err := p.Check(l.t.Context(), regional.Request{Attributes: attributes, Cost: cost})
+	require.NoError(l.t, err)
+	require.True(l.t, a.Allowed, "%v is denied: %+v", attributes, a.Verdicts)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sales = append(l.sales, hourlySale{hourlyRow{name, at.Truncate(time.Hour).Unix()}, at, cost})
+}
+
+// soldBefore adds up the checks before a time.
+func (l *laggingLife) soldBefore(until time.Time) map[hourlyRow]int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	sold := map[hourlyRow]int64{}
+	for _, s := range l.sales {
+		if s.at.Before(until) {
+			sold[s.hourlyRow] += s.cost
+		}
+	}
+	return sold
+}
+
+// billed returns the export, and the time up to which it claims to be complete.
+func (l *laggingLife) billed() (bills map[hourlyRow]int64, until time.Time) {
+	until, err := l.ledger.Backlogs().CompleteUntil(l.t.Context())
+	assert.NoError(l.t, err)
+
+	var file bytes.Buffer
+	var rows []usage.Summary
+	assert.NoError(l.t, l.ledger.Export(l.t.Context(), &file, usage.Filter{}, usage.JSON))
+	assert.NoError(l.t, json.Unmarshal(file.Bytes(), &rows))
+
+	bills = map[hourlyRow]int64{}
+	for _, r := range rows {
+		bills[hourlyRow{r.Customer[0], r.Start.Unix()}] += r.Used
+	}
+	return bills, until
+}
+
+// audit reads an export each second, until one is complete beyond the end of the traffic. None may lack a check that it vouches for.
+func (l *laggingLife) audit(trafficEnds time.Time) {
+	for ; time.Since(trafficEnds) < 5*time.Minute; time.Sleep(time.Second) {
+		bills, until := l.billed()
+		for row, sold := range l.soldBefore(until) {
+			if bills[row] < sold {
+				l.t.Errorf("at %v, the export is complete until %v, but bills customer %s for %d of %d", time.Now(), until, row.customer, bills[row], sold)
+				return
+			}
+		}
+
+		if until.After(trafficEnds) {
+			assert.Equal(l.t, l.soldBefore(until), bills)
+			return
+		}
+	}
+	l.t.Error("the export never becomes complete")
+}
+
+// someCheck comes from a customer who mostly calls one region. A few checks are too large to be routine.
+func (l *laggingLife) someCheck() {
+	const customers = 24
+
+	customer := l.random.IntN(customers)
+	plan := []string{"hourly", "guides", "metered"}[customer%3]
+	region := []string{"us", "us", "eu", "ap"}[customer%4]
+	if customer < 3 && l.random.IntN(4) == 0 {
+		region = "eu"
+	}
+
+	cost := 1 + l.random.Int64N(5)
+	if l.random.IntN(50) == 0 {
+		cost = 600
+	}
+	l.check(pick(l.random, l.in(region)...), plan, customer, cost)
+}
+
+// loseNode stops or crashes a node, and starts its successor.
+func (l *laggingLife) loseNode() {
+	p := pick(l.random, l.in(pick(l.random, "us", "us", "eu"))...)
+	if l.random.IntN(3) > 0 {
+		l.replace(p)
+		return
+	}
+
+	l.crash(p)
+	l.start(p.Region, l.newName(p.Region))
+}
+
+func (l *laggingLife) setScansFail(fail bool) {
+	for _, r := range l.redis {
+		r.scansFail.Store(fail)
+	}
+}
+
+// play has the ledger lag from just before the start of a period, and loses a node after each burst of traffic but the last.
+// A large Redis is rarely scanned, so no scan makes up for a mistake until the export has had time to show it.
+func (l *laggingLife) play() {
+	time.Sleep(time.Until(nextHour()) - 3*time.Second)
+	trafficEnds := time.Now().Add(100 * time.Second)
+	var auditor sync.WaitGroup
+	auditor.Go(func() { l.audit(trafficEnds) })
+	defer auditor.Wait()
+
+	l.setScansFail(true)
+	l.usageTakes.Store(int64(pick(l.random, 2500*time.Millisecond, 8*time.Second, 20*time.Second, 40*time.Second)))
+	for burst := range 2 + l.random.IntN(3) {
+		if burst > 0 {
+			l.loseNode()
+		}
+		for range 60 {
+			l.someCheck()
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+	require.True(l.t, time.Now().Before(trafficEnds))
+
+	l.usageTakes.Store(0)
+	time.Sleep(time.Minute)
+	l.setScansFail(false)
+}
+
+func TestLaggingLives(t *testing.T) {
+	first := setting(t, "WEIR_LIVES_SEED", 1)
+	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(12))) {
+		t.Run(fmt.Sprint("WEIR_LIVES_SEED=", first+n), func(t *testing.T) {
+			t.Parallel()
+			onSite(t, layout{regions: 3, nodes: 2, more: 1, lasting: true}, func(s *site) {
+				l := &laggingLife{site: s, random: rand.New(rand.NewPCG(first+n, 0))}
+				l.play()
+			})
+		})
+	}
+}
