@@ -32,23 +32,25 @@ do
   end
 
   if type(size) == 'number' and size > 0 then
-    local REQUIRED_FIELDS = 12
+    local REQUIRED_FIELDS = 11
     local f = redis.call('HMGET', key, 'w', 'h', 's', 'r', 'o', 'k', 'c', 't', 'p', 'm', 'i', 'a', 'y', 'z', 'n')
     local writer = f[1]
     local same_life = f[2] == life
     local same_spent = f[3] == spent
     local no_other_counts = f[4] == '0' and f[5] == '0' and f[6] == '0'
     local same_account = f[7] and f[8] == terms
-    local same_check = f[9] == sent_plans and f[10] == sent_checked and f[11] == sent_included
+    local included = f[11] -- a check over several hash slots leaves it to this update
+    local same_check = f[9] == sent_plans and f[10] == sent_checked and (included or sent_included) == sent_included
     local known = tonumber(f[12])
     local synced = tonumber(f[13] or 0)
     local reported = tonumber(f[14] or 0)
     local uncompared = f[15]
-    local marks = (f[13] and 1 or 0) + (f[14] and 1 or 0) + (uncompared and 1 or 0)
+    local optional = (included and 1 or 0) + (f[13] and 1 or 0) + (f[14] and 1 or 0) + (uncompared and 1 or 0)
 
     local same_counts = writer and '@' .. writer == name and same_life and same_spent and no_other_counts
     local readable = known and synced and reported and (known + synced + reported) * 0 == 0
-    if same_counts and same_account and same_check and readable and size == REQUIRED_FIELDS + marks then
+    if same_counts and same_account and same_check and readable and size == REQUIRED_FIELDS + optional then
+      if not included then redis.call('HSET', key, 'i', sent_included) end
       if agreed + 0 > known then
         known = agreed + 0
         redis.call('HSET', key, 'a', agreed)

@@ -71,6 +71,11 @@ func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.
 	var merged []int
 	var updates []quota.Update
 	for i := range jobs {
+		// A check over several hash slots stores no included amount. The update after the first sync does so anyway.
+		if r := &stored[i].Value.Record; r.Included == nil && r.Agreed == 0 {
+			r.Included = jobs[i].Record.Included
+		}
+
 		early := jobs[i].ClaimRunsAt(readAt)
 		if c := &stored[i]; early || c.Err != nil || !covers(&c.Value, &jobs[i].Record) {
 			merged = append(merged, i)
