@@ -19,6 +19,11 @@ func (k *Keeper) Closed() {
 	k.work.Close() // waits for the work that this has started
 	k.Holder.MoveToNeighbour(ctx)
 
+	// A scan must find the charges that other nodes have left to unfinished jobs. If the store fails, those nodes put them back.
+	if since := k.Spreader.Unfinished(); !since.IsZero() && !k.Copies.Store.FailedWithin(known.RecentFor) {
+		k.Known.Backlog.Drop(since)
+	}
+
 	usage := k.unreportedInStore(ctx)
 	k.closed.Store(true)
 	inMemory := k.Known.Held.TakeAll()
