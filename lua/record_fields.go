@@ -181,7 +181,7 @@ func decodeCopy(account quota.Account, fields map[string]string) quota.Copy {
 	return quota.Copy{
 		Account: account, Record: record, Version: version, Returned: count(fields["returned"]),
 		Unsynced: count(fields["y"]) < version.Changes, Unreported: count(fields["z"]) < version.Changes,
-		Marks: mark.Copy{Reported: max(0, count(fields["z"]))},
+		Marks: mark.Copy{Reported: max(0, count(fields["z"])), AwaitsLedger: fields["n"] == "1" && count(fields["y"]) > 0},
 	}
 }
 

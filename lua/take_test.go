@@ -124,11 +124,15 @@ func TestChecksAgreeOnRandomOperations(t *testing.T) {
 				assert.Positive(t, seen[format.name], format.name)
 			}
 			assert.Equal(t, c.storesShares, seen[grownToAll] > 0, grownToAll)
+			assert.Equal(t, c.storesShares, seen[earlyRoutine] > 0, earlyRoutine)
 		})
 	}
 }
 
-const grownToAll = "a share that has grown to 1"
+const (
+	grownToAll   = "a share that has grown to 1"
+	earlyRoutine = "a routine record that awaits the ledger"
+)
 
 // game applies random operations to twins, and compares their answers and values.
 type game struct {
@@ -282,6 +286,7 @@ func (g *game) count(group []quota.Entry, results []quota.Result, checks []*home
 			"report":        r.Estimate.Report > 0,
 			"created":       r.Receipt.Created,
 			"routine":       r.Receipt.Marks.Routine,
+			earlyRoutine:    r.Receipt.Marks.Routine && r.Receipt.Marks.Trust == mark.Synced,
 			"doubted":       r.Receipt.Marks.Writer != "" && r.Receipt.Marks.Trust == 0,
 		} {
 			if met {
@@ -424,6 +429,9 @@ func (g *game) newRecord() quota.Entry {
 	return randomCharge(g.r, g.records)
 }
 
+// isAgainstRelease reports whether the reference is release 0.9.0, for which no record is routine while it awaits the ledger.
+func (g *game) isAgainstRelease() bool { return !g.storesShares }
+
 func (g *game) disturbRecord(l *limit) {
 	account := l.Quota.Account
 	switch event := g.r.IntN(8); {
@@ -431,7 +439,7 @@ func (g *game) disturbRecord(l *limit) {
 		l.Entry = g.newRecord()
 	case event < 4:
 		stored := g.update(quota.Update{Account: account, Region: "a"})
-		synced := quota.Record{Agreed: stored.Record.Total().Spent, Compared: true}
+		synced := quota.Record{Agreed: stored.Record.Total().Spent, Compared: g.isAgainstRelease() || stored.Version.Changes%2 == 0}
 		g.update(quota.Update{Account: account, Region: "a", Merge: synced, Synced: stored.Version})
 	case event == 4:
 		g.update(quota.Update{Account: account, Region: "a", Return: 3, Merge: quota.Record{Granted: g.r.Int64N(200)}})
@@ -459,6 +467,9 @@ func (g *game) varyRecord(key string) {
 	set("r", "0", "1")
 	set("k", "0", "7")
 	set("y", "", "", "-1", "2")
+	if g.isAgainstRelease() && g.redis[0].HGet(key, "n") == "1" {
+		set("y", "", "-1")
+	}
 	set("z", "", "-1", "1", "3")
 	if g.r.IntN(3) == 0 {
 		former := strconv.Itoa(g.r.IntN(20))

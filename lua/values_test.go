@@ -112,7 +112,9 @@ func TestARecordCarriesItsAccount(t *testing.T) {
 
 	var found []quota.Copy
 	require.NoError(t, s.ScanRecords(t.Context(), func(c quota.Copy) { found = append(found, c) }))
-	assert.Equal(t, []quota.Copy{{Account: account, Record: merged.Record, Version: merged.Version, Unreported: true}}, found)
+	want := quota.Copy{Account: account, Record: merged.Record, Version: merged.Version, Unreported: true}
+	want.Marks.AwaitsLedger = true
+	assert.Equal(t, []quota.Copy{want}, found)
 }
 
 func TestADeniedCheckKeepsItsKeyForTheNewLimit(t *testing.T) {

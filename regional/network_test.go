@@ -138,6 +138,8 @@ func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) e
 }
 
 // Holders leaves out the other regions' nodes, which manyNodes adds.
+func (peers) HasOlderNeighbour() bool { return false }
+
 func (p peers) Holders() []string { return p.Nodes() }
 
 func (p peers) Holder(node string) outage.Holder {

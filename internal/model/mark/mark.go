@@ -7,7 +7,7 @@ import "time"
 type Charge struct {
 	// Writer is the region's writer, whose counts the receipt has. It is empty while the record is not stored.
 	Writer string
-	// Routine says that the record is compared, that only this region has charged it, and that it has the terms of the check.
+	// Routine says that the Trust is at least Synced, that only this region has charged the record, and that it has the terms of the check.
 	Routine bool
 	// Queued says of a routine record that it had usage which neither the ledger nor another region knew.
 	// The node that charged that usage has queued the record.
@@ -57,6 +57,8 @@ const ClaimTime = 3500 * time.Millisecond
 type Copy struct {
 	// Reported is the Version.Changes that the ledger has.
 	Reported int64
+	// AwaitsLedger says that the copy's Trust is Synced.
+	AwaitsLedger bool
 }
 
 // Wanted is what Weir's own limiter asks for in a quota.Charge or a quota.Correction.

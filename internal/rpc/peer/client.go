@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,7 +34,7 @@ var _ outage.SumReader = (*Client)(nil)
 
 // Alone returns the client of a node that is the only member of its cluster.
 func Alone(region, node string) *Client {
-	view := regional.NewView([]regional.Member{{Name: node, Region: region}})
+	view := regional.NewView([]regional.Member{{Name: node, Region: region, Features: wire.Features()}})
 	return NewClient(region, func() *regional.View { return view }, http.DefaultTransport)
 }
 
@@ -61,6 +62,14 @@ func (p *Client) Regions() []string { return p.view().Regions }
 
 // Nodes of this region.
 func (p *Client) Nodes() []string { return p.view().Nodes[p.region] }
+
+// HasOlderNeighbour reports whether a node of this region lacks wire.FeatureEarlyRoutine.
+func (p *Client) HasOlderNeighbour() bool {
+	return slices.ContainsFunc(p.view().Members, func(m regional.Member) bool {
+		// The comparison spares a check the parsing.
+		return m.Region == p.region && m.Features != wire.Features() && !wire.Supports(m.Features, wire.FeatureEarlyRoutine)
+	})
+}
 
 // Holders lists the nodes of all regions. The caller must not change the list.
 func (p *Client) Holders() []string { return p.view().AllNodes }

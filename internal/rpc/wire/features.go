@@ -19,6 +19,9 @@ const featuresHeader = "Weir-Features"
 // FeatureKeyDefaults is the support for package keying, for sealed keys of overrides, and for ipv6Prefix: 128.
 const FeatureKeyDefaults = "keyDefaults"
 
+// FeatureEarlyRoutine says that a node treats small usage as routine before the ledger has answered a record's first report.
+const FeatureEarlyRoutine = "earlyRoutine"
+
 // oldestFeature is the last feature of the oldest release that may share a cluster with this one.
 // Every peer therefore has all earlier ones.
 const (
@@ -36,7 +39,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 var numberedFeatures = []string{
 	"homes", "managers", "routine", "receipts", "overdraft", "fills", "lives", "subscriptions", "wholeLimits",
 	"denialHistory", "ipPrefix", "denial", "lockFor", "wholeSlots", "holders", "leasedQuota",
-	"storedShares", "meterCalendars", "resetDate", "addressSlots", FeatureKeyDefaults,
+	"storedShares", "meterCalendars", "resetDate", "addressSlots", FeatureKeyDefaults, FeatureEarlyRoutine,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -182,3 +182,101 @@ func TestLaggingLives(t *testing.T) {
 		})
 	}
 }
+
+// The node can neither report the records nor back them up, and its neighbour's checks rely on its jobs.
+func TestANodeThatStopsWithUnfinishedJobsHoldsTheExportBack(t *testing.T) {
+	t.Parallel()
+	onSite(t, layout{regions: 2, nodes: 2, lasting: true}, func(s *site) {
+		l := &laggingLife{site: s}
+		pods := l.in("us")
+		others := l.in("eu")
+		checkAll := func(p *pod) {
+			for customer := range 10 {
+				l.check(p, "hourly", customer, 1)
+			}
+		}
+		setOthersHung := func(hung bool) {
+			for _, p := range others {
+				p.listener.hung.Store(hung)
+			}
+		}
+
+		checkAll(pods[0])
+		time.Sleep(20 * time.Second)
+
+		l.setScansFail(true)
+		l.usageTakes.Store(int64(25 * time.Second))
+		checkAll(pods[0])
+		setOthersHung(true)
+		l.stop(pods[0])
+		setOthersHung(false)
+		checkAll(pods[1])
+
+		l.usageTakes.Store(0)
+		l.start("us", pods[0].Node)
+		time.AfterFunc(time.Minute, func() { l.setScansFail(false) })
+		l.audit(time.Now())
+	})
+}
+
+func TestScriptsPerCheckWithTheGuidesLimits(t *testing.T) {
+	t.Parallel()
+	const customers = 30
+
+	// A quiet customer checks again only after the report of their last check.
+	quietPass := func(l *laggingLife) {
+		for customer := range customers {
+			region := []string{"us", "eu", "ap"}[customer%3]
+			l.check(pick(l.random, l.in(region)...), "guides", customer, 1)
+		}
+		time.Sleep(6 * time.Second)
+	}
+	busy := func(l *laggingLife) {
+		for range 1000 {
+			l.check(pick(l.random, l.in("us")...), "guides", 0, 1)
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+	lagging := func(l *laggingLife) {
+		l.usageTakes.Store(int64(25 * time.Second))
+		quietPass(l)
+	}
+	threeQuietPasses := func(l *laggingLife) {
+		for range 3 {
+			quietPass(l)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		before, load func(*laggingLife)
+		most         float64
+	}{
+		"a busy customer":                   {quietPass, busy, 2.05},
+		"a quiet customer":                  {quietPass, threeQuietPasses, 3},
+		"a customer's first of the period":  {func(*laggingLife) {}, quietPass, 6},
+		"a quiet customer, while it is new": {lagging, threeQuietPasses, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, layout{regions: 3, nodes: 2}, func(s *site) {
+				l := &laggingLife{site: s, random: rand.New(rand.NewPCG(1, 2))}
+				c.before(l)
+
+				scripts, checks := l.scripts(), len(l.sales)
+				c.load(l)
+				perCheck := float64(l.scripts()-scripts) / float64(len(l.sales)-checks)
+				t.Logf("%.2f scripts per check", perCheck)
+				assert.LessOrEqual(t, perCheck, c.most)
+
+				l.usageTakes.Store(0)
+				l.audit(time.Now())
+			})
+		})
+	}
+}
+
+func (s *site) scripts() (sum int64) {
+	for _, r := range s.redis {
+		sum += int64(r.server.Scripts())
+	}
+	return sum
+}

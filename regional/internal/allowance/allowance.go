@@ -3,7 +3,7 @@
 package allowance
 
 // Each threshold divides an amount, so 100 stands for 1 %. The two are independent of each other,
-// but each must equal its namesake in lua/record_check.lua, also on the nodes of older releases.
+// but each must equal its namesake in lua/routine.lua, also on the nodes of older releases.
 const (
 	// SyncDivisor divides what is left of a quota. A change of that size is synced with the other
 	// regions at once, and smaller usage can be routine, which they do not hear of.

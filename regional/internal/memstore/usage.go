@@ -141,6 +141,10 @@ func (u *usageRecord) snapshot() quota.Copy {
 	changes := own.Spent + own.Returned
 	return quota.Copy{
 		Account: u.account, Record: record, Version: quota.Version{Writer: u.writer, Changes: changes},
-		Unsynced: u.synced < changes, Unreported: u.reported < changes, Marks: mark.Copy{Reported: max(0, u.reported)},
+		Unsynced: u.synced < changes, Unreported: u.reported < changes, Marks: u.marks(),
 	}
+}
+
+func (u *usageRecord) marks() mark.Copy {
+	return mark.Copy{Reported: max(0, u.reported), AwaitsLedger: u.trust() == mark.Synced}
 }

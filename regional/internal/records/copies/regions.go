@@ -86,6 +86,9 @@ func (rs *Regions) IsAwaited(region string) bool {
 // Partitioned reports whether a region that counts is known not to answer.
 func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.IsAwaited) }
 
+// HasOlderNeighbour is that of Peers.
+func (rs *Regions) HasOlderNeighbour() bool { return rs.peers.HasOlderNeighbour() }
+
 // SyncTime estimates how long a decision waits for its sync.
 func (rs *Regions) SyncTime() (slowest time.Duration) {
 	for _, region := range rs.All() {

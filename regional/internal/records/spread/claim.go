@@ -63,7 +63,7 @@ func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest
 
 	for i, stored := range s.read(ctx, retries) {
 		j := retries[i]
-		if c := &stored.Value; j.IsBehind(c) && !report.IsRoutine(&c.Record, s.self.Region) {
+		if c := &stored.Value; j.IsBehind(c) && !report.IsRoutine(&c.Record, c.Marks, s.self.Region) {
 			s.missedSince.CompareAndSwap(nil, new(j.MissedSince))
 			continue
 		}

@@ -21,6 +21,9 @@ import (
 // so every step that moves a mark must queue the record again if it has changed meanwhile.
 // A job that finds the ledger's mark moved is therefore this node's last, and one node is left even for a record that always changes.
 //
+// A new record is routine once all regions have it. Its charges get a job of their own, and do not wait for
+// its first report: a node that stops hands on the counts of that report, but not the duty to read the record again.
+//
 // Unlike a claim, a mark does not expire. While the ledger is slow, every node would otherwise come to queue every record.
 
 // maxUnboundedWait is how long usage that no limit bounds may wait for a slow ledger without a backup.

@@ -115,10 +115,20 @@ func (s *Spreader) stateAfter(c *Check) State {
 		return max(c.Found, Changed)
 	case !c.Charged:
 		return Spread
-	case c.Marks.Queued && !s.regions.Partitioned(): // a sync that waits for a silent region leaves the mark behind
+	case s.isQueuedElsewhere(&c.Marks):
 		return Spread
 	}
 	return Routine
+}
+
+// isQueuedElsewhere reports whether a routine charge can be left to the job of an earlier one.
+func (s *Spreader) isQueuedElsewhere(marks *mark.Charge) bool {
+	if !marks.Queued || s.regions.Partitioned() { // a sync that waits for a silent region leaves the mark behind
+		return false
+	}
+
+	// Release 0.11.0 does not expect checks to rely on its jobs for a record that awaits the ledger.
+	return marks.Trust == mark.Compared || !s.regions.HasOlderNeighbour()
 }
 
 // StateOf returns the state of a copy that was read from the store: Spread, Routine or Changed.
@@ -138,7 +148,7 @@ func (s *Spreader) StateOf(c *quota.Copy) State {
 // needsNoSync reports whether the other regions can do without this region's changes to a record.
 func (s *Spreader) needsNoSync(c *quota.Copy) bool {
 	r := &c.Record
-	if !report.IsRoutine(r, s.self.Region) {
+	if !report.IsRoutine(r, c.Marks, s.self.Region) {
 		return false
 	}
 
