@@ -25,11 +25,11 @@ var commands = map[string]lab.Command{
 	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess, "proxy": proxyCosts,
 	"outages": playOutages, "flood": playFloods, "includes": compareIncludes, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
 	"busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "zone-shift": playZoneShift, "new-region": playNewRegion,
-	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
+	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale, "quota-period-start": quotas.PeriodStart,
 	// A replay of recorded traffic, which needs no servers.
 	"stops": replayStops,
 	// Comparisons of servers that a script has started.
-	"speed": speed, "envoy": throughEnvoy, "round-trip": roundTrips,
+	"speed": speed, "speed-regions": regionCosts, "envoy": throughEnvoy, "round-trip": roundTrips,
 	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,
 	// Tools for scripts.
 	"serve": shell.Serve, "do": shell.Do, "play": driver.Play, "charge": driver.Charge, "summary": driver.Summary,

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # The processor time that a check costs, beside envoyproxy/ratelimit: first with three limits, then with one.
-# Prints the tables of docs/benchmarks.md; takes about 15 minutes once both are built, or 22 with RELEASE.
+# Prints the tables of docs/benchmarks.md; takes about 10 minutes once both are built, or 16 with RELEASE.
 # ONLY=three or ONLY=one selects one.
 # RUNS=5 is how often three limits are measured, for a median and a range.
+# "speed.sh regions" measures three ratelimits and three regions instead. Each run takes about 100 s, or 170 s with RELEASE.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
 # RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
-[[ $# = 0 || ($* = envoy && -z ${RELEASE:-}${RUNS:-}) ]] || { echo "usage: [RELEASE=COMMIT] [RUNS=5] $0, or $0 envoy" >&2; exit 2; }
+[[ $# = 0 || $* = regions || ($* = envoy && -z ${RELEASE:-}${RUNS:-}) ]] || { echo "usage: [RELEASE=COMMIT] [RUNS=5] $0 [regions], or $0 envoy" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-10s}
 . chaos/processes.sh
 . bench/ratelimit.sh
 
-redis=$(lab redis redis)
 limit 100000 Minute
 echo 'policies: [{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}]' >"$logs/quota.yaml"
 # The counterpart of the plan in speed_plan.go.
@@ -22,6 +22,20 @@ descriptors:
   - { key: rate, rate_limit: { unit: minute, requests_per_unit: 60000 } }
   - { key: quota, rate_limit: { unit: month, requests_per_unit: 1000000 } }
 EOF
+
+if [ "${1:-}" = regions ]; then
+	need_postgres
+	[ -z "${RELEASE:-}" ] || build_release "$RELEASE" "$logs/released"
+	for name in ratelimit-{1..3}; do
+		start_ratelimit "$name" "$(lab redis "$name-redis")"
+		servers+=(-ratelimits "${grpc[$name]}" -ratelimit-pids "$(lab pid "$name")" -redis-pids "$(lab pid "$name-redis")")
+	done
+	machine
+	experiment speed-regions "${servers[@]}" ${RELEASE:+-release-name "$RELEASE" -release-weir "$logs/released"}
+	exit
+fi
+
+redis=$(lab redis redis)
 start_ratelimit ratelimit "$redis"
 start_node node "$redis" --policies "$logs/policies.yaml"
 start_node quota "$redis" --policies "$logs/quota.yaml"

@@ -22,6 +22,8 @@ type meteredServer struct {
 	pids, redisPIDs        []int
 	answered               float64
 	ownMicros, redisMicros float64
+	// load, unless nil, replaces the usual callers of a round. It returns the number of checks.
+	load func(t *lab.Trial, length time.Duration) int
 }
 
 func metered(redisPID int, servers ...server) (all []*meteredServer) {
@@ -66,7 +68,11 @@ func (s *meteredServer) playRound(t *lab.Trial, length time.Duration) {
 	own := cpuMicros(t, s.pids...)
 	redis := cpuMicros(t, s.redisPIDs...)
 
-	s.answered += float64(s.checks * len(keepBusy(t, length, s.call)))
+	if s.load != nil {
+		s.answered += float64(s.load(t, length))
+	} else {
+		s.answered += float64(s.checks * len(keepBusy(t, length, s.call)))
+	}
 
 	s.ownMicros += cpuMicros(t, s.pids...) - own
 	s.redisMicros += cpuMicros(t, s.redisPIDs...) - redis

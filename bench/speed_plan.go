@@ -44,20 +44,52 @@ func (c planCustomer) apiKey() string  { return "key-of-" + c.id() }
 func (c planCustomer) address() string { return fmt.Sprintf("198.18.%d.%d", c/256, c%256) }
 
 // planCosts compares the CPU time of a request that meets three limits: one by address, a rate and a quota.
-// The ratio to ratelimit differs between starts of the same binary, so each run has new clusters.
-func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release release, runCount int) {
+func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release release, runs int) {
+	comparison := planComparison{
+		regions: 1, customers: planCustomers, rounds: planRounds,
+		base: func(t *lab.Trial) *meteredServer {
+			base := warmedUp(t, "envoyproxy/ratelimit", ratelimitPlan(t, peer.grpc))
+			base.pids = []int{peer.pid}
+			base.redisPIDs = []int{peerRedis}
+			return base
+		},
+		rows: func(c *lab.Cluster) []*meteredServer {
+			return []*meteredServer{
+				onCluster(c, warmedUp(c.Trial, "Weir, Envoy's protocol", envoyPlan(c))),
+				onCluster(c, warmedUp(c.Trial, "Weir, gRPC with a request id", planWithRequestID(c))),
+			}
+		},
+	}
+	comparison.measure(t, weir, release, runs)
+}
+
+// planComparison is one table: a row of ratelimit, and the rows of one Weir cluster.
+type planComparison struct {
+	regions, customers, rounds int
+
+	base func(*lab.Trial) *meteredServer
+	rows func(*lab.Cluster) []*meteredServer
+}
+
+// measure gives each run new clusters, because the ratio to ratelimit differs between starts of the same binary.
+func (p *planComparison) measure(t *lab.Trial, weir string, release release, runCount int) {
 	runs := make(cpuRuns, runCount)
 	for i := range runs {
-		base := warmedUp(t, "envoyproxy/ratelimit", ratelimitPlan(t, peer))
-		base.pids = []int{peer.pid}
-		base.redisPIDs = []int{peerRedis}
+		run := &runs[i]
+		run.base = p.base(t)
 
-		withPlans(t, weir, func(t *lab.Trial, current plans) {
-			if release.binary == "" {
-				runs[i] = playPlans(t, base, current, plans{})
-				return
-			}
-			withPlans(t, release.binary, func(t *lab.Trial, released plans) { runs[i] = playPlans(t, base, current, released) })
+		// Each cluster has its own trial, since their processes have the same names.
+		t.Run("current", func(t *lab.Trial) {
+			c := p.startCluster(t, weir)
+			run.current = p.rows(c)
+
+			t.Run("rounds", func(t *lab.Trial) {
+				if release.binary != "" {
+					run.released = p.rows(p.startCluster(t, release.binary))
+				}
+				playRounds(t, playOrder([]*meteredServer{run.base}, run.current, run.released), p.rounds, planRoundTime)
+			})
+			p.verifyBills(c, run.current)
 		})
 	}
 
@@ -65,13 +97,6 @@ func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release 
 	if release.binary != "" {
 		compareCPU(t, runs, release.name)
 	}
-}
-
-func playPlans(t *lab.Trial, base *meteredServer, current, released plans) cpuRun {
-	playRounds(t, playOrder([]*meteredServer{base}, current.rows, released.rows), planRounds, planRoundTime)
-	current.verifyBills(t)
-
-	return cpuRun{base: base, current: current.rows, released: released.rows}
 }
 
 func printPlanCPU(t *lab.Trial, runs cpuRuns) {
@@ -91,54 +116,30 @@ func printPlanCPU(t *lab.Trial, runs cpuRuns) {
 	}
 }
 
-// plans are the rows of one version of Weir, and the clusters that serve them.
-type plans struct {
-	rows     []*meteredServer
-	clusters map[*lab.Cluster][]*meteredServer
-}
-
-// withPlans runs an experiment on two clusters. Each has its own trial, since their processes have the same names.
-func withPlans(t *lab.Trial, weir string, experiment func(*lab.Trial, plans)) {
-	t.Run("one region", func(t *lab.Trial) {
-		one := startPlanCluster(t, weir, 1)
-		t.Run("three regions", func(t *lab.Trial) {
-			three := startPlanCluster(t, weir, 3)
-			rows := []*meteredServer{
-				planRow(one, "Weir, Envoy's protocol", envoyPlan(one)),
-				planRow(one, "Weir, gRPC with a request id", planWithRequestID(one)),
-				planRow(three, "Weir, Envoy's protocol, three regions", envoyPlan(three)),
-			}
-			experiment(t, plans{rows, map[*lab.Cluster][]*meteredServer{one: rows[:2], three: rows[2:]}})
-		})
-	})
-}
-
 // verifyBills fails the run unless every check was billed, so that no row is cheap because it did less.
-func (p plans) verifyBills(t *lab.Trial) {
-	t.Sleep(2 * planRoundTime)
-	for c, rows := range p.clusters {
-		var answered int64
-		for _, s := range rows {
-			answered += int64(s.answered) + planCustomers // with those of warmedUp
-		}
+func (p *planComparison) verifyBills(c *lab.Cluster, rows []*meteredServer) {
+	awaitQuiet(c)
 
-		billed := c.Exported("calls")
-		t.Bound(billed == answered, rows[0].name, "%d checks were admitted, and %d billed", answered, billed)
+	var answered int64
+	for _, s := range rows {
+		answered += int64(s.answered) + int64(p.customers) // with those of the warm-up
 	}
+	billed := c.Exported("calls")
+	c.Bound(billed == answered, rows[0].name, "%d checks were admitted, and %d billed", answered, billed)
 }
 
-func startPlanCluster(t *lab.Trial, weir string, regions int) *lab.Cluster {
-	layout := lab.Regions(regions)
+func (p *planComparison) startCluster(t *lab.Trial, weir string) *lab.Cluster {
+	layout := lab.Regions(p.regions)
 	layout.Nodes = 1
 	layout.Policies = planPolicies
-	if regions == 1 {
+	if p.regions == 1 {
 		layout.RoundTrips = nil
 	}
 	c := lab.Start(t, weir, managed(layout))
 
 	var sheet strings.Builder
 	sheet.WriteString("id,plan,apiKey\n")
-	for customer := range planCustomer(planCustomers) {
+	for customer := range planCustomer(p.customers) {
 		fmt.Fprintf(&sheet, "%s,pro,%s\n", customer.id(), customer.apiKey())
 	}
 	command := c.Command(t.Ctx, "customer", "import", "-")
@@ -152,9 +153,8 @@ func startPlanCluster(t *lab.Trial, weir string, regions int) *lab.Cluster {
 // planCall makes one check for a customer, which must be admitted.
 type planCall func(caller int, c planCustomer) error
 
-// planRow counts the CPU time of a cluster's coordinator, nodes and Redis servers, but not of PostgreSQL.
-func planRow(c *lab.Cluster, name string, call planCall) *meteredServer {
-	s := warmedUp(c.Trial, name, call)
+// onCluster has a row count the CPU time of a cluster's coordinator, nodes and Redis servers, but not of PostgreSQL.
+func onCluster(c *lab.Cluster, s *meteredServer) *meteredServer {
 	s.pids = []int{c.Coordinators[0].PID()}
 	for _, n := range c.Nodes {
 		s.pids = append(s.pids, n.PID())
@@ -190,10 +190,14 @@ func envoyPlan(c *lab.Cluster) planCall {
 }
 
 // ratelimitPlan sends a descriptor for each of the limits in speed.sh.
-func ratelimitPlan(t *lab.Trial, p *process) planCall {
-	clients := dialEnvoyService(t, p.grpc)
+func ratelimitPlan(t *lab.Trial, addrs ...string) planCall {
+	regions := make([][]ratelimit.RateLimitServiceClient, len(addrs))
+	for i, addr := range addrs {
+		regions[i] = dialEnvoyService(t, addr)
+	}
+
 	return func(caller int, customer planCustomer) error {
-		return askEnvoyService(t, clients[caller%connections],
+		return askEnvoyService(t, regions[int(customer)%len(regions)][caller%connections],
 			descriptor("remote_address", customer.address()), descriptor("rate", customer.apiKey()), descriptor("quota", customer.apiKey()))
 	}
 }

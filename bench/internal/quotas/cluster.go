@@ -24,6 +24,12 @@ type options struct {
 }
 
 func start(t *lab.Trial, weir string) *cluster {
+	c := startControlPlane(t, weir)
+	c.AddRegions("us", "eu", "ap")
+	return c
+}
+
+func startControlPlane(t *lab.Trial, weir string) *cluster {
 	debug.SetGCPercent(800) // the heap is small, and the servers need the CPU
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true) // so that a flood does not open thousands of connections
@@ -31,9 +37,7 @@ func start(t *lab.Trial, weir string) *cluster {
 	l.ControlPlane = "us"
 	l.PostgresSettings = []string{"fsync=on"}
 	l.Client = &http.Client{Transport: &http.Transport{Protocols: &protocols}}
-	c := &cluster{Cluster: lab.Start(t, weir, l)}
-	c.AddRegions("us", "eu", "ap")
-	return c
+	return &cluster{Cluster: lab.Start(t, weir, l)}
 }
 
 func (c *cluster) store(region string) *harness.Redis { return c.Store(region + "-redis") }
