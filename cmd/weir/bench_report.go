@@ -27,12 +27,23 @@ func (e *expectation) print(out io.Writer, measured speeds) {
 	if e.sampledNodes > 0 {
 		fmt.Fprintf(out, "\nThe work per check was counted on %d simulated nodes per region.\n", e.sampledNodes)
 	}
+	if e.work.Meters > 0 {
+		e.printPeriodStart(out)
+	}
 	if e.work.FellBehind {
 		fmt.Fprintln(out, "This machine could not keep up with the simulation, so the sizing is too high. Run it again on an idle one.")
 	}
 	if e.BusiestPerSecond > 0 {
 		e.printBusiest(out, e.Busiest(n.shard, n.nodes, n.shards))
 	}
+}
+
+// printPeriodStart names what the sizing leaves out.
+func (e *expectation) printPeriodStart(out io.Writer) {
+	records := e.Customers * float64(e.work.Meters)
+	fmt.Fprintf(out, "\nThe sizing is for an ordinary day, not for the start of a period. Each customer's first check then creates a record in every region,\n"+
+		"and PostgreSQL needs at least %.0f s for all %.0f. Leave spare CPU for that, or give customers different billing days.\n",
+		math.Ceil(records/e.ledgerRows), records)
 }
 
 func (e *expectation) printResources(out io.Writer, n *needs) {

@@ -174,6 +174,20 @@ func TestSizingWarnsOfASampleThatFellBehind(t *testing.T) {
 	assert.Contains(t, out.String(), "on 2 simulated nodes per region.\nThis machine could not keep up")
 }
 
+func TestSizingSaysThatItLeavesOutTheStartOfAPeriod(t *testing.T) {
+	report := func(meters int) string {
+		e := expectation{Load: sizing.Load{Regions: 3, ChecksPerSecond: 1e6, Customers: 1e7}, ledgerRows: 25_000}
+		e.work = sizing.Work{Checks: sizing.Cost{RedisTime: 1}, Meters: meters}
+
+		var out strings.Builder
+		e.print(&out, speeds{perCore: 10_000, shard: sizing.Shard{Calls: 80_000}})
+		return out.String()
+	}
+
+	assert.Regexp(t, `not for the start of a period.*\n.*at least 400 s for all 10000000\.`, report(1))
+	assert.NotContains(t, report(0), "period")
+}
+
 func TestSizingJudgesTheBusiestCustomer(t *testing.T) {
 	const (
 		fits     = " of one shard. That fits into its headroom.\n"
