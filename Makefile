@@ -52,6 +52,7 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	go test -run '^$$' -bench RememberedDenial -benchtime 10x ./internal/app
 	bench/page.sh bench/round-trip.sh
 	bench/page.sh bench/speed.sh
+	bench/page.sh bench/speed.sh regions
 	bench/speed.sh envoy
 	bench/page.sh bench/includes.sh
 	bench/page.sh bench/proxy.sh

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 80 minutes.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 90 minutes.
 cd "$(dirname "$0")/.." || exit
 . chaos/verdict.sh
 for script in scenarios traffic-shift zone-shift new-region redis-outage redis-deadline flood node-loss quota; do
 	bench/page.sh chaos/$script.sh || broken_bounds+=("- Broken: see the output of $script.sh.")
 done
 bench/page.sh chaos/flood.sh -one-address || broken_bounds+=("- Broken: see the output of flood.sh -one-address.")
+bench/page.sh chaos/quota.sh period-start || broken_bounds+=("- Broken: see the output of quota.sh period-start.")
 exit $((${#broken_bounds[@]} > 0))
