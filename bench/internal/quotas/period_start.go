@@ -59,12 +59,12 @@ func PeriodStart(t *lab.Trial, f *lab.Flags) {
 	f.Parse()
 
 	row := t.Table("Version", "Scripts per check: ordinary day|%.2f", "First of the period|%.2f", "Later, during the backlog|%.2f",
-		"Wrong denials|%d", "Overspend|%d", "Wrong bills|%d", "Dropped jobs|%d", "Node memory (MiB)|%.0f", "Backlog (s)|%.0f")
+		"Failed checks|%d", "Wrong denials|%d", "Overspend|%d", "Wrong bills|%d", "Dropped jobs|%d", "Node memory (MiB)|%.0f", "Backlog (s)|%.0f")
 	play := func(name, binary string, judged bool) {
 		t.Run(name, func(t *lab.Trial) {
 			w := startWave(t, binary)
 			w.play()
-			row(name, w.ordinary, w.first, w.later, w.wrongDenials.Load(), w.overspend, len(w.wrongBills), w.dropped, w.memory, w.backlog.Seconds())
+			row(name, w.ordinary, w.first, w.later, w.failures.Load(), w.wrongDenials.Load(), w.overspend, len(w.wrongBills), w.dropped, w.memory, w.backlog.Seconds())
 			if judged {
 				w.judge(name)
 			}
@@ -85,9 +85,12 @@ type wave struct {
 	mu sync.Mutex
 	// admitted has the times at which each customer's checks were answered.
 	admitted map[string][]time.Time
+	// failed counts their checks without an answer, which may have been charged.
+	failed map[string]int
 
 	ordinary, first, later float64 // scripts per check
-	checks, wrongDenials   atomic.Int64
+	checks, failures       atomic.Int64
+	wrongDenials           atomic.Int64
 	overspend, dropped     int64
 	wrongBills             map[string]bool // by customer
 	memory                 float64
@@ -108,7 +111,7 @@ func startWave(t *lab.Trial, weir string) *wave {
 	c.AwaitGossip()
 
 	const setUpTime = 20 * time.Second
-	w := &wave{cluster: c, admitted: map[string][]time.Time{}, wrongBills: map[string]bool{}}
+	w := &wave{cluster: c, admitted: map[string][]time.Time{}, failed: map[string]int{}, wrongBills: map[string]bool{}}
 	w.hour = time.Now().Add(setUpTime + passesBefore*passTime).Truncate(time.Second)
 
 	c.Must(c.Apply(fmt.Sprintf(wavePolicies, writeZone(t, zones, w.hour), greedyLimit)))
@@ -163,20 +166,22 @@ func (w *wave) play() {
 	w.dropped = w.count("weir_quota_dropped_total")
 }
 
-// check reports whether a check was admitted.
-func (w *wave) check(n lab.Node, plan string, customer int) bool {
+// check reports whether a check was denied. One that fails is only counted.
+func (w *wave) check(n lab.Node, plan string, customer int) (denied bool) {
 	tenant := plan + strconv.Itoa(customer)
 	address := fmt.Sprintf("198.18.%d.%d", customer/256, customer%256)
 	r, err := n.Check(w.Ctx, &weirv1.CheckRequest{Attributes: map[string]string{"plan": plan, "tenant": tenant, "ip": address}})
-	w.Must(err)
 	w.checks.Add(1)
 
-	if r.GetAllowed() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		w.failures.Add(1)
+		w.failed[tenant]++
+	} else if r.GetAllowed() {
 		w.admitted[tenant] = append(w.admitted[tenant], time.Now())
 	}
-	return r.GetAllowed()
+	return err == nil && !r.GetAllowed()
 }
 
 // quietCheck sends each customer to one region, and there to both nodes in turn.
@@ -185,7 +190,7 @@ func (w *wave) quietCheck(i int) {
 	region := customer % 3
 	node := (customer/3 + i/waveCustomers) % 2
 
-	if !w.check(w.Nodes[2*region+node], "quiet", customer) {
+	if w.check(w.Nodes[2*region+node], "quiet", customer) {
 		w.wrongDenials.Add(1)
 	}
 }
@@ -196,7 +201,7 @@ func (w *wave) useUpQuotas() {
 	w.Each(greedyCustomers, func(customer int) {
 		admitted := 0
 		for i := range greedyLimit + 2*len(w.Nodes) {
-			if w.check(w.Nodes[i%len(w.Nodes)], "greedy", customer) {
+			if !w.check(w.Nodes[i%len(w.Nodes)], "greedy", customer) {
 				admitted++
 			} else if admitted < greedyLimit {
 				w.wrongDenials.Add(1)
@@ -273,7 +278,8 @@ func (w *wave) compareBills(bills map[string]int, until time.Time, final bool) {
 				vouched++
 			}
 		}
-		if bills[tenant] < vouched || (final && bills[tenant] != len(answers)) {
+		extra := bills[tenant] - len(answers)
+		if bills[tenant] < vouched || (final && (extra < 0 || extra > w.failed[tenant])) {
 			w.wrongBills[tenant] = true
 		}
 	}
@@ -283,6 +289,7 @@ func (w *wave) judge(row string) {
 	// A region that does not answer in time lets a check pass without it.
 	allowed := w.count(unconfirmed)
 
+	w.Bound(w.failures.Load() == 0, row, "%d checks failed", w.failures.Load())
 	w.Bound(w.wrongDenials.Load() == 0, row, "%d checks were wrongly denied", w.wrongDenials.Load())
 	w.Bound(w.overspend <= allowed, row, "hard quotas were exceeded by %d, where %d is allowed", w.overspend, allowed)
 	w.Bound(len(w.wrongBills) == 0, row, "%d bills were wrong in an export that vouched for them", len(w.wrongBills))
