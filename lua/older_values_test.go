@@ -44,15 +44,19 @@ func (f olderFormat) hasRole() bool { return len(strings.Fields(f.text)) > 4 }
 
 func (f olderFormat) store(t *testing.T, redis *miniredis.Miniredis, key string, tokens, total float64) {
 	t.Helper()
+	const soon = 20 * time.Second
 	value := strings.NewReplacer(
 		"TOKENS", strconv.Itoa(int(tokens)),
 		"TOTAL", strconv.Itoa(int(total)),
 		"NOW", strconv.FormatInt(time.Now().UnixMicro(), 10),
-		"SOON", strconv.FormatInt(time.Now().Add(20*time.Second).UnixMicro(), 10),
+		"SOON", strconv.FormatInt(time.Now().Add(soon).UnixMicro(), 10),
 	).Replace(f.text)
 
 	require.NoError(t, redis.Set(key, value))
 	redis.SetTTL(key, time.Hour)
+	if isHome := strings.Contains(f.text, " h "); isHome { // it expires when it ends, and the step keeps that TTL
+		redis.SetTTL(key, soon)
+	}
 }
 
 // olderPart is a region's part of a bucket of 90 a day, at an upgrade.

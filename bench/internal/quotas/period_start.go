@@ -123,7 +123,8 @@ func startWave(t *lab.Trial, weir string) *wave {
 
 // writeZone invents a time zone in which an hour starts at a time, so that the scenario need not wait for one. It returns its name.
 func writeZone(t *lab.Trial, dir string, hour time.Time) string {
-	const name, abbreviation = "Lab", "LAB\x00"
+	const name = "Lab"
+	const abbreviation = "LAB\x00"
 	offset := 3600 - hour.Unix()%3600
 
 	// RFC 8536: a header, its six counts, and the only type of local time.

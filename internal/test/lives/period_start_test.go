@@ -261,7 +261,8 @@ func TestScriptsPerCheckWithTheGuidesLimits(t *testing.T) {
 				l := &laggingLife{site: s, random: rand.New(rand.NewPCG(1, 2))}
 				c.before(l)
 
-				scripts, checks := l.scripts(), len(l.sales)
+				scripts := l.scripts()
+				checks := len(l.sales)
 				c.load(l)
 				perCheck := float64(l.scripts()-scripts) / float64(len(l.sales)-checks)
 				t.Logf("%.2f scripts per check", perCheck)
