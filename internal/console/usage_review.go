@@ -1,12 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/bill"
@@ -14,6 +16,9 @@ import (
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
+
+var errBillChanged = fmt.Errorf("%w: your decision was not saved, because the bill changed or was decided after you opened the page. "+
+	"If it is still listed below, choose again", quota.ErrConflict)
 
 type reviewView struct {
 	Meters        []string
@@ -31,6 +36,40 @@ type reviewRow struct {
 	Who *customerLink
 }
 
+// decisionButton is one of the two decisions about a row.
+type decisionButton struct {
+	Choice, Label string
+	Overage       int64
+	// Running says that further usage can add to the overage.
+	Running bool
+	Terms   string
+}
+
+// Buttons leaves out the plan for a row that has no planned amount.
+func (r reviewRow) Buttons() (buttons []decisionButton) {
+	add := func(choice, label string, after *bill.Row) {
+		if after != nil {
+			buttons = append(buttons, decisionButton{choice, label, after.Overage(), !after.Ended(time.Now()), agreedTerms(after)})
+		}
+	}
+
+	choices := r.Choices()
+	add("planned", "Bill by the plan", choices.Planned)
+	add("kept", "Keep", choices.Kept)
+	return buttons
+}
+
+// agreedTerms is what an admin agrees to with a button. It has no overage while the period runs, since
+// a busy customer's row would change before every click.
+func agreedTerms(after *bill.Row) string {
+	included := after.Included()
+	terms := fmt.Sprintf("%d,%t", included.Limit, included.Unlimited)
+	if after.Ended(time.Now()) {
+		terms += fmt.Sprintf(",%d", after.Overage())
+	}
+	return terms
+}
+
 // usageReviewPage lists the rows about which an admin has to decide, and takes the decisions.
 type usageReviewPage struct {
 	layout   *layout
@@ -40,21 +79,27 @@ type usageReviewPage struct {
 }
 
 func (pg *usageReviewPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
+	pg.render(ctx, w, r, nil)
+	return nil
+}
+
+// render lists the rows that the URL selects. refusal is nil, or says why a decision was not taken.
+func (pg *usageReviewPage) render(ctx context.Context, w http.ResponseWriter, r *request, refusal error) {
 	policies := pg.database.catalogue(ctx)
-	v := reviewView{Meter: r.Form.Get("meter"), Period: strings.TrimSpace(r.Form.Get("period")), CanDecide: r.user.May(policystore.Admin)}
+	filter := r.URL.Query()
+	v := reviewView{Meter: filter.Get("meter"), Period: strings.TrimSpace(filter.Get("period")), CanDecide: r.user.May(policystore.Admin)}
 	meters := bill.QuotasByMeter(policies.Set)
 	if v.Meter != "" { // usage outlives its policies
 		meters[v.Meter] = nil
 	}
 	v.Meters = slices.Sorted(maps.Keys(meters))
 
-	status, problem := explain(pg.read(ctx, policies, &v))
+	status, problem := explain(cmp.Or(pg.read(ctx, policies, &v), refusal))
 	v.Problem = problem
 	if status == http.StatusServiceUnavailable { // as on other pages, an outage is only shown
 		status = http.StatusOK
 	}
 	pg.layout.render(w, r, page{template: "usage-review", status: status, Title: "Bills to review", Section: "Customers", View: v})
-	return nil
 }
 
 // decide bills one row by its plan, or keeps its bill. The form names the row, and the URL holds the list's filter.
@@ -75,6 +120,15 @@ func (pg *usageReviewPage) decide(ctx context.Context, w http.ResponseWriter, r 
 	if len(decision.GetCustomer()) == 0 || decision.GetPeriod() == "" { // the call would select other rows
 		return invalid("customer and period: both are required; use one of the row's buttons")
 	}
+
+	current, err := pg.stillOffers(ctx, decision, form.Get(choice))
+	if err != nil {
+		return err
+	}
+	if !current {
+		pg.render(ctx, w, r, errBillChanged)
+		return nil
+	}
 	if _, err := pg.usageAPI.SetIncluded(ctx, decision); err != nil {
 		return err
 	}
@@ -82,6 +136,15 @@ func (pg *usageReviewPage) decide(ctx context.Context, w http.ResponseWriter, r 
 	filter := r.URL.Query()
 	redirect(w, link("usage-review", "meter", filter.Get("meter"), "period", filter.Get("period"), "done", "bill-"+choice))
 	return nil
+}
+
+// stillOffers reports whether a row is still to review, and a decision has the terms of its button.
+func (pg *usageReviewPage) stillOffers(ctx context.Context, d *weirv1.SetIncludedRequest, terms string) (offers bool, err error) {
+	trial := bill.Correction{Meter: d.GetMeter(), Period: d.GetPeriod(), Customer: d.GetCustomer(), Planned: d.GetPlanned(), Keep: d.GetKeep(), DryRun: true}
+	_, err = pg.usageAPI.Ledger.Bills().Include(ctx, trial, func(before *bill.Verdict, after *bill.Row) {
+		offers = offers || (before.ToReview() && agreedTerms(after) == terms)
+	})
+	return offers, err
 }
 
 func (pg *usageReviewPage) read(ctx context.Context, policies *catalogue, v *reviewView) error {

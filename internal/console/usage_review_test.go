@@ -3,9 +3,6 @@ package console
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/url"
-	"strings"
 	"testing"
 	"time"
 
@@ -64,20 +61,15 @@ func TestAnAdminDecidesABillToReview(t *testing.T) {
 				require.NoError(t, err)
 			}
 			listed := get(t, c, "usage-review").Body.String()
-			assert.Contains(t, listed, fmt.Sprintf(`value="%s">%s: overage %s<`, choice, want.button, want.overage))
+			assert.Contains(t, listed, fmt.Sprintf(`value="%s">%s: overage %s so far<`, choice, want.button, want.overage))
 			assert.NotContains(t, listed, "<b>acme")
 
-			form := url.Values{"meter": {"calls"}, "period": {"lifetime"}, "choice": {choice}, "message": {"agreed by phone"}}
-			post := func() *httptest.ResponseRecorder {
-				w := httptest.NewRecorder()
-				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, Path+"usage-review?meter=calls", strings.NewReader(form.Encode()))
-				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-				c.Handler().ServeHTTP(w, r)
-				return w
-			}
-			assert.Equal(t, http.StatusBadRequest, post().Code, "no form decides all rows")
+			form := decisionForm(listed, choice)
+			form.Set("message", "agreed by phone")
+			form.Del("customer")
+			assert.Equal(t, http.StatusBadRequest, postDecision(t, c, form, "same-origin").Code, "no form decides all rows")
 			form.Set("customer", `"><b>acme`)
-			assert.Equal(t, Path+"usage-review?done=bill-"+choice+"&meter=calls", post().Header().Get("Location"))
+			assert.Equal(t, Path+"usage-review?done=bill-"+choice+"&meter=calls", postDecision(t, c, form, "same-origin").Header().Get("Location"))
 
 			listed = get(t, c, "usage-review").Body.String()
 			assert.NotContains(t, listed, "acme")
