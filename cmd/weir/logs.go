@@ -3,11 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"log/slog"
 	"os"
 	"strings"
 
+	"github.com/go-logr/logr"
 	"github.com/spf13/pflag"
+	"go.opentelemetry.io/otel"
+	"google.golang.org/grpc/grpclog"
 
 	"github.com/weirhq/weir/internal/base/files"
 )
@@ -35,10 +40,17 @@ func (l *serverLog) during(run func() error) error {
 		return run()
 	case "json":
 		slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: level, ReplaceAttr: withUnit})))
-		slog.SetLogLoggerLevel(slog.LevelWarn) // libraries, such as the exporter of traces, report failures through package log
+		redirectLibraries()
 		return logFailure(run())
 	}
 	return exitError{misuse, fmt.Errorf("--log-format: cannot be %q; write text or json", l.format)}
+}
+
+// redirectLibraries sends to the default logger what libraries would write to standard error as text.
+func redirectLibraries() {
+	slog.SetLogLoggerLevel(slog.LevelWarn) // they report only failures through package log
+	otel.SetLogger(logr.FromSlogHandler(slog.Default().Handler()))
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, log.Writer()))
 }
 
 // withUnit writes a duration like 1.5s, as the text format does, and not as nanoseconds.

@@ -1,12 +1,17 @@
 package main
 
 import (
+	"bufio"
+	"context"
 	"encoding/json"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -49,4 +54,31 @@ func TestEveryServerLogsAtItsLevelAndInItsFormat(t *testing.T) {
 			assert.Equal(t, []string{"INFO", "ERROR"}, levels)
 		})
 	}
+}
+
+// OpenTelemetry has a logger of its own, which reports a malformed setting.
+func TestALibraryLogsInJSONToo(t *testing.T) {
+	t.Parallel()
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	peer := httptest.NewServer(http.NotFoundHandler())
+	defer peer.Close()
+
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	proxy := exec.CommandContext(ctx, weir, "proxy", "--log-format", "json",
+		"--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--app", peer.URL, "--node", peer.URL)
+	proxy.Env = []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + peer.URL, "OTEL_EXPORTER_OTLP_TIMEOUT=soon"}
+	log, err := proxy.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, proxy.Start())
+	defer func() {
+		stop()
+		_ = proxy.Wait() // it was killed
+	}()
+
+	reported := false
+	for lines := bufio.NewScanner(log); !reported && lines.Scan(); {
+		assert.True(t, json.Valid(lines.Bytes()), lines.Text())
+		reported = strings.Contains(lines.Text(), "OTEL_EXPORTER_OTLP_TIMEOUT")
+	}
+	assert.True(t, reported)
 }
