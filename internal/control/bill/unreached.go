@@ -108,7 +108,7 @@ func downgradedBill(r Row, planned Planned) []string {
 	}
 
 	fact := fmt.Sprintf("%s has already used %d, and the new allowance is %s. %s", customerName(&r), r.Record.Used(), amountText(planned.Amount), chooseAllowance)
-	return []string{reviewWarning(&r, fact, r.plannedAdvice(r.least()), r.keepAdvice())}
+	return []string{reviewWarning(&r, fact, r.plannedAdvice(planned.Amount), r.keepAdvice())}
 }
 
 // unreachedCredits counts those that a new amount would have had room for.
