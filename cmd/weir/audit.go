@@ -19,6 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -45,6 +46,9 @@ func (c *cli) audit() *cobra.Command {
 			values, err := c.readKeyToSearch(ctx, key, args)
 			if err != nil {
 				return err
+			}
+			if args[0] == directory.KeyAttribute && len(values) == 1 { // the entries of a block
+				values = []string{c.storedKeyDigest(ctx, values[0])}
 			}
 			r.Subject, r.Key = args[0], values
 		}

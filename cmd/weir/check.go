@@ -14,6 +14,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/acquire"
+	"github.com/weirhq/weir/internal/base/shell"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 )
@@ -129,8 +130,8 @@ func describeBlock(r *weirv1.CheckRequest, b *weirv1.Blocked) string {
 		return fmt.Sprintf("%s is blocked until %s", target, until)
 	}
 	name := sentKeyName(r.GetAttributes(), b.GetValue())
-	return fmt.Sprintf("%s=%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %[1]s=%[4]s",
-		target, quoteValue(name), until, quoteValue(b.GetValue()))
+	return fmt.Sprintf("%s=%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %s",
+		target, quoteValue(name), until, shell.Word(target+"="+name))
 }
 
 // checkAndWait returns a denial, or an admission whose turn has come.

@@ -52,6 +52,15 @@ func (c *call) keyName(ctx context.Context, digest string) string {
 	return cmp.Or(owner.GetUsageKeys()[digest], digest)
 }
 
+// storedKeyDigest reverses keyName. It leaves any other value as it is.
+func (c *call) storedKeyDigest(ctx context.Context, name string) string {
+	hash, isDigest := keyhash.ParseDigest(name)
+	if stored := hash.Rehashed().String(); isDigest && c.keyName(ctx, stored) == name {
+		return stored
+	}
+	return name
+}
+
 // sentKeyName returns the hash of a request's API key if a stored digest stands for that key, or else the digest.
 func sentKeyName(attributes map[string]string, digest string) string {
 	sent := attributes[directory.KeyAttribute]

@@ -3,10 +3,10 @@ package bill
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/weirhq/weir/internal/base/shell"
 	"github.com/weirhq/weir/internal/base/spreadsheet"
 	"github.com/weirhq/weir/quota"
 )
@@ -81,21 +81,11 @@ func periodCommand(r *Row) string {
 
 // includeCommand names one row.
 func includeCommand(r *Row, flag string) string {
-	words := []string{"weir usage include", shellWord(r.Account.Meter)}
+	words := []string{"weir usage include", shell.Word(r.Account.Meter)}
 	for _, value := range r.Account.Customer {
-		words = append(words, "--customer", shellWord(value))
+		words = append(words, "--customer", shell.Word(value))
 	}
 	return strings.Join(append(words, "--period", r.Account.Period, flag), " ")
-}
-
-var plainWord = regexp.MustCompile(`^\w[\w.:@/=+-]*$`)
-
-// shellWord quotes a value, which a caller may have chosen, for a command that an admin pastes.
-func shellWord(value string) string {
-	if plainWord.MatchString(value) {
-		return value
-	}
-	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }
 
 func rowText(r *Row) string {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/shell"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -125,9 +126,9 @@ func grantCommand(set quota.Set, r *Row, taken *takenCredits, id string) (comman
 		return "", false
 	}
 
-	words := []string{"weir grant", shellWord(credits.ID)}
+	words := []string{"weir grant", shell.Word(credits.ID)}
 	for i, name := range credits.Key {
-		words = append(words, shellWord(name+"="+r.Account.Customer[i]))
+		words = append(words, shell.Word(name+"="+r.Account.Customer[i]))
 	}
 	return fmt.Sprintf("%s --amount %d --id %s", strings.Join(words, " "), taken.units, id), true
 }
