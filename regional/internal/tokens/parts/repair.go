@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 const (
@@ -102,9 +103,8 @@ func (e *Estimates) examine(ctx context.Context, region string, b Bucket, r miss
 }
 
 // takeTurn reports whether this node may now repair what a region has missed of a bucket.
-// All nodes that reach the same regions ask the same store.
 func (e *Estimates) takeTurn(ctx context.Context, region string, b Bucket, parts Replies) bool {
-	results, err := e.parts.take(ctx, slices.Min(parts.regions()), turnOf(b, region, 1))
+	results, err := e.askForTurns(ctx, b, parts, turnOf(b, region, 1))
 	return err == nil && results[0].OK
 }
 
@@ -121,8 +121,15 @@ func (e *Estimates) beingRepaired(ctx context.Context, b Bucket, parts Replies) 
 		return false
 	}
 
-	results, err := e.parts.take(ctx, slices.Min(present), turns...)
+	results, err := e.askForTurns(ctx, b, parts, turns...)
 	return err != nil || slices.ContainsFunc(results, func(r quota.Result) bool { return r.Left < 1-epsilon })
+}
+
+// askForTurns takes or reads turns. All nodes that reach the same regions ask the same store.
+func (e *Estimates) askForTurns(ctx context.Context, b Bucket, parts Replies, turns ...quota.Entry) ([]quota.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(e.parts.self.Policy(b.Policy)))
+	defer cancel()
+	return e.parts.take(ctx, slices.Min(parts.regions()), turns...)
 }
 
 // turnOf returns the entry that takes a turn at a cost of 1, and reads it at a cost of 0.
