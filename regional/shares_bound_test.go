@@ -17,8 +17,10 @@ type incident struct {
 	departures, afterBurst int
 	// restarts are the regions that began again with a full part.
 	restarts []*restart
-	// carried is the tokens in lost messages and in the part of a Redis that hung, and the refunds that failed.
+	// carried is the tokens in lost messages, and the refunds that failed.
 	carried float64
+	// stranded is the tokens in the part of a Redis that hung.
+	stranded float64
 	// improvised is what a policy that is not closed may admit without the tokens.
 	improvised float64
 	// homeAtRisk says that a learned home may have missed refunds, or lost them with its data.
@@ -45,7 +47,7 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 		either += moved * i.turnover
 	}
 
-	mayLose = either
+	mayLose = either + i.stranded
 	if i.homeAtRisk {
 		mayLose += i.refunded
 	}

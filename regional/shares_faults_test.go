@@ -288,7 +288,7 @@ func (s *troubled) loseRedis(region string) stages {
 		heal()
 		s.down = allBut(s.down, region)
 		if hangs && time.Since(began) > 10*time.Second { // nobody awaits what it lends now
-			s.known.carried += part
+			s.known.stranded += part
 		}
 	}}
 }
