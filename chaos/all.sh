@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 90 minutes.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 95 minutes.
 cd "$(dirname "$0")/.." || exit
 . chaos/verdict.sh
 for script in scenarios traffic-shift zone-shift new-region redis-outage redis-deadline flood node-loss quota; do

@@ -257,8 +257,13 @@ func (w *wave) audit(trafficEnds time.Time) {
 // export returns each customer's usage in both periods, and the time up to which that is complete.
 func (w *wave) export() (bills map[string]int, until time.Time) {
 	file := filepath.Join(w.Dir, "complete-until")
+	text, err := harness.Output(w.Command(w.Ctx, "usage", "export", "--format", "json", "--complete-until-file", file))
+	if err != nil { // the slow writes can keep it from the database, and then it vouches for nothing
+		return nil, time.Time{}
+	}
+
 	var rows []usage.Summary
-	w.Must(json.Unmarshal([]byte(w.Weir("usage", "export", "--format", "json", "--complete-until-file", file)), &rows))
+	w.Must(json.Unmarshal([]byte(text), &rows))
 
 	bills = map[string]int{}
 	for _, row := range rows {
