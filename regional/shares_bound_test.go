@@ -19,7 +19,7 @@ type incident struct {
 	restarts []*restart
 	// carried is the tokens in lost messages, and the refunds that failed.
 	carried float64
-	// stranded is the tokens in the part of a Redis that hung.
+	// stranded is the tokens in the part of a Redis that hung, and in a learned home that lost its data.
 	stranded float64
 	// improvised is what a policy that is not closed may admit without the tokens.
 	improvised float64
