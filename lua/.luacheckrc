@@ -26,7 +26,7 @@ local offers = {
   take_quota = {'f', 'life'},
   routine = {
     'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'ROUTINE', 'QUEUED', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM',
-    'ACCOUNT_WORDS', 'is_queued', 'fits_allowance',
+    'SYNC_DIVISOR', 'UNCOMPARED_DIVISOR', 'ACCOUNT_WORDS', 'is_queued', 'fits_allowance',
   },
   record_claim = {'claim'},
   record_read = {'read_fields'},
