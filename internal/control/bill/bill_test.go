@@ -71,6 +71,7 @@ func TestARowToReviewNamesItsCause(t *testing.T) {
 		"A plan of 1,000; a new limit of 10,000; 4,000 used; a rollback": `still uses the higher limit\.\nplan-1000 had a limit of 10000 for a time\. ` +
 			`That limit began on 11 January 01:00 UTC \(in revision 2 by ann\)\. It ended on 11 January 03:00 UTC \(in revision 3 by bob\)\.\n`,
 		"A plan of 5,000; a new limit of 500; 4,000 used; the month ends; a rollback": `^The period ended while .*\n.* had a limit of 500 .* by ann\)\. It ended .* by bob\)\.\n`,
+		"A plan of 5,000; 4,000 used; a new limit of 500; the month ends; a rollback": `^The period ended while .*\n.* had a limit of 500 .*\n.* 5000, so you only need to confirm it\.$`,
 		"A plan of 5,000; 1,000 used; `--amount 2000`; 2,000 used":                    `^An admin changed the allowance from 5000 to 2000 on 11 January 02:00 UTC \(by di\)\.\nThe customer has used more`,
 		"A plan of 10,000 with credits; a new limit of 1,000; 3,000 used; a rollback": `(?s)^While plan-10000's limit was 1000, acme spent 3000 credits\..* by ann\).*\n  weir grant credits customer=acme --amount 3000 --id \S+$`,
 	} {

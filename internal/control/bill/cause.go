@@ -65,8 +65,8 @@ func (g *Reading) causes(ctx context.Context, v *Verdict, owner *directory.Custo
 		switch {
 		case v.mistake != nil:
 			causes = slices.Insert(causes, 0, v.mistake.summary)
-		case v.endedUnder != nil:
-			causes = slices.Insert(causes, 0, v.endedUnder.summary)
+		case v.endedUnder != nil && v.plan == v.Included():
+			causes = []string{v.endedUnder.summary, v.endedUnder.detail}
 		case len(causes) == 0:
 			causes = []string{customerName(v.Row) + " had a larger allowance for a part of the period."}
 		}
@@ -84,7 +84,7 @@ func (g *Reading) causes(ctx context.Context, v *Verdict, owner *directory.Custo
 
 func (v *Verdict) choice() string {
 	if v.plan == v.Included() {
-		return fmt.Sprintf("This bill has the allowance that the plan gives, %s, so you only need to confirm it.", amountText(v.plan))
+		return fmt.Sprintf("This bill already has the allowance that the plan gives, %s, so you only need to confirm it.", amountText(v.plan))
 	}
 	return fmt.Sprintf("This bill has an allowance of %s, but the plan gives %s. %s", amountText(v.Included()), amountText(v.plan), chooseAllowance)
 }
