@@ -23,14 +23,16 @@ func TestInteropBehavioursThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	weir := buildWeir(t)
 	b := startBackend(t)
-	b.node = startNodes(t, &harness.Cluster{Binary: weir}, 1, strings.Replace(visitorPolicies, "unit: calls, ", "", 1))[0]
+	// The proxy's estimate has no unit, so the quota needs another way to ignore useUp.
+	policies := strings.Replace(visitorPolicies, "unit: calls", "except: { sender: test }", 1)
+	b.node = startNodes(t, &harness.Cluster{Binary: weir}, 1, policies)[0]
 	b.limiter = weirv1connect.NewLimiterServiceClient(http.DefaultClient, b.node.URL)
 
 	goServer := frameworks[0]
 	bare := appSettings{work: b.workURL, port: strconv.Itoa(testenv.Port(t))}
 	require.NoError(t, startApp(t, "bare", goServer.prepare(t, b)(bare)).AwaitListener(t.Context(), bare.address()))
 
-	s := &site{framework: goServer, backend: b, limited: testenv.Address(t), bare: bare.address()}
+	s := &site{framework: goServer, backend: b, limited: testenv.Address(t), bare: bare.address(), unstaged: true}
 	s.process = startApp(t, "proxy", exec.CommandContext(t.Context(), weir, "proxy", "--listen", s.limited, "--admin-listen", "127.0.0.1:0",
 		"--app", "http://"+s.bare, "--node", b.node.URL, "--trusted-proxies", "127.0.0.1", "--attribute-header", "user=X-User"))
 	require.NoError(t, s.process.AwaitListener(t.Context(), s.limited))

@@ -105,9 +105,17 @@ func testBilledOnce(t *testing.T, s *site) {
 		v.useUp(t, "user")
 
 		v.assertDeniedBy(t, "rate")
-		v.awaitCharges(t, charges{address: 1, rate: allowance})
+		v.awaitCharges(t, s.withDenial(charges{rate: allowance}))
 		assert.Zero(t, v.stepsBegun.Load())
 	})
+}
+
+// withDenial adds a request that a limit by user has denied. With stages, it has passed the address's check.
+func (s *site) withDenial(c charges) charges {
+	if !s.unstaged {
+		c.address++
+	}
+	return c
 }
 
 func testSameResponse(t *testing.T, s *site) {
@@ -211,7 +219,7 @@ func testSlots(t *testing.T, s *site) {
 				assertWaitsForRelease(t, v, c, e.steps[last])
 			}
 
-			v.awaitCharges(t, charges{address: 2, rate: 1, bill: 1})
+			v.awaitCharges(t, s.withDenial(billed))
 		})
 	}
 }
@@ -257,7 +265,7 @@ func testHangUp(t *testing.T, s *site) {
 			v.assertDeniedBy(t, "slot")
 
 			v.workOn(endless)
-			v.awaitCharges(t, charges{address: 2, rate: 1, bill: 1})
+			v.awaitCharges(t, s.withDenial(billed))
 		})
 	}
 

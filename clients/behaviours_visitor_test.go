@@ -161,7 +161,7 @@ func (v *visitor) assertDeniedBy(t *testing.T, policy string) answer {
 // useUp spends the visitor's rate limit by "ip" or by "user".
 func (v *visitor) useUp(t *testing.T, key string) {
 	t.Helper()
-	attributes := map[string]string{key: v.id}
+	attributes := map[string]string{key: v.id, "sender": "test"}
 	checked, err := v.site.limiter.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: new(int64(allowance)), Holder: "test"})
 	require.NoError(t, err)
 	require.True(t, checked.GetAllowed())

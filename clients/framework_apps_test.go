@@ -110,6 +110,8 @@ type site struct {
 	// process is the one with Weir.
 	process *harness.Process
 	settled []settlement
+	// unstaged says that one check decides all limits.
+	unstaged bool
 }
 
 func startSite(t *testing.T, b *backend, f framework) *site {
