@@ -15,11 +15,8 @@ import (
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
-// statusCell says what needs attention. An older coordinator sends no status.
+// statusCell says what needs attention.
 func statusCell(s *weirv1.CustomerStatus) string {
-	if s == nil {
-		return "-"
-	}
 	var cells []string
 	if s.GetBlockedUntil() != nil {
 		cells = append(cells, "blocked until "+when(s.GetBlockedUntil()))

@@ -161,7 +161,7 @@ func (c *cli) overrideList() *cobra.Command {
 		}
 		rows := [][]string{{"POLICY", "KEY", "NUMBERS", "EXPIRES", "AUTHOR", "MESSAGE"}}
 		for _, o := range all.GetOverrides() {
-			shown := cmp.Or(keyCell(o.GetCustomer()), keyCell(o.GetKey())) // older coordinators send only the key
+			shown := keyCell(o.GetCustomer())
 			for ; o != nil; o = o.GetStanding() {
 				rows = append(rows, []string{o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), cmp.Or(o.GetAuthor(), "-"), cmp.Or(o.GetMessage(), "-")})
 			}

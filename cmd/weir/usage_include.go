@@ -115,7 +115,7 @@ func includedRows(changes []*weirv1.IncludedChange) [][]string {
 func reviewRows(entries []*weirv1.UsageEntry) [][]string {
 	rows := [][]string{{"TO REVIEW", "PERIOD", "USED", "INCLUDED", "OVERAGE", "PLANNED", "PLANNED OVERAGE"}}
 	for _, e := range entries {
-		amount := cmp.Or(e.GetReviewAmount(), e.GetPlanned()) // an older coordinator sends only the second
+		amount := e.GetReviewAmount()
 		planned := strconv.FormatInt(amount.GetLimit(), 10)
 		if amount.GetUnlimited() {
 			planned = "unlimited"

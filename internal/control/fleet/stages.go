@@ -19,9 +19,6 @@ func UsesStages(nodes []*weirv1.Traffic) bool {
 func doubleCharges(nodes []*weirv1.Traffic, window string) []*weirv1.Hint {
 	var checks, address, plan int64
 	for _, n := range nodes {
-		if n.GetStages() == nil {
-			return nil // an older node may have had the address checks
-		}
 		checks += n.GetChecks()
 		address += n.GetStages().GetAddress()
 		plan += n.GetStages().GetPlan()
