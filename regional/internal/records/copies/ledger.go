@@ -27,6 +27,8 @@ type Ledger struct {
 	// down says that a report failed and none has succeeded since it began, and late that the last read took too long for a check.
 	down, late atomic.Bool
 	replies    atomic.Int64 // counts the reports that succeeded
+	// slowAt is when the ledger last answered a report after more than slowReport.
+	slowAt atomic.Pointer[time.Time]
 	// givenUp says that a report has met closingTimeout, so that no further one delays the stop.
 	givenUp atomic.Bool
 }
@@ -46,16 +48,26 @@ const maxLedgerReads = 32
 const (
 	// ReportTimeout tells a failed ledger from a slow one, which all nodes have to share.
 	ReportTimeout = 30 * time.Second
-	// closingTimeout ends a report when the node stops. The last report then has its usage.
-	closingTimeout = time.Second
+	// A ledger that takes longer than slowReport to answer counts as slow for slowFor.
+	slowReport = 500 * time.Millisecond
+	slowFor    = time.Minute
 )
+
+// closingTimeout ends a report when the node stops. The last report then has all recent usage,
+// which is more than a slow ledger can take in time. Such a ledger therefore gets longer than one that seems to hang.
+func (l *Ledger) closingTimeout() time.Duration {
+	if at := l.slowAt.Load(); at != nil && time.Since(*at) < slowFor {
+		return 5 * time.Second
+	}
+	return time.Second
+}
 
 // Report returns one compared record for each usage, or none and an error.
 func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.Duration) ([]quota.Record, error) {
 	calling, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(l.work.Context(), func() {
-		if l.givenUp.Load() || background.Sleep(calling, closingTimeout) {
+		if l.givenUp.Load() || background.Sleep(calling, l.closingTimeout()) {
 			l.givenUp.Store(true)
 			cancel()
 		}
@@ -78,6 +90,9 @@ func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.D
 		return nil, err
 	}
 
+	if time.Since(began) > slowReport {
+		l.slowAt.Store(new(time.Now()))
+	}
 	l.replies.Add(1)
 	l.down.Store(false)
 	for i := range records {
