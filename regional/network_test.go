@@ -137,9 +137,9 @@ func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) e
 	return nil
 }
 
-// Holders leaves out the other regions' nodes, which manyNodes adds.
 func (peers) HasOlderNeighbour() bool { return false }
 
+// Holders leaves out the other regions' nodes, which manyNodes adds.
 func (p peers) Holders() []string { return p.Nodes() }
 
 func (p peers) Holder(node string) outage.Holder {

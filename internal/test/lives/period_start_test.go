@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
@@ -201,8 +202,14 @@ func TestANodeThatStopsWithUnfinishedJobsHoldsTheExportBack(t *testing.T) {
 			}
 		}
 
+		// A failure of Redis that is over makes no difference.
+		l.setRedisDown(true)
+		l.check(pods[0], "hourly", 10, 1)
+		l.setRedisDown(false)
+		time.Sleep(5 * time.Second)
+
 		checkAll(pods[0])
-		time.Sleep(20 * time.Second)
+		time.Sleep(12 * time.Second)
 
 		l.setScansFail(true)
 		l.usageTakes.Store(int64(25 * time.Second))
@@ -216,6 +223,68 @@ func TestANodeThatStopsWithUnfinishedJobsHoldsTheExportBack(t *testing.T) {
 		l.start("us", pods[0].Node)
 		time.AfterFunc(time.Minute, func() { l.setScansFail(false) })
 		l.audit(time.Now())
+	})
+}
+
+// Release 0.11.0 can stop with a sync that it has not finished, and tell nobody. The record then looks queued.
+func TestChargesDoNotRelyOnAnOlderNodeThatHasLeft(t *testing.T) {
+	t.Parallel()
+	for name, joinsLater := range map[string]bool{"its neighbour": false, "its successor": true} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, layout{regions: 2, nodes: 2, lasting: true}, func(s *site) {
+				l := &laggingLife{site: s}
+				old := l.in("us")[0]
+				next := l.in("us")[1]
+				old.older = true
+				l.gossip()
+				time.Sleep(time.Until(nextHour()))
+
+				l.setScansFail(true)
+				l.usageTakes.Store(int64(25 * time.Second))
+				l.check(old, "hourly", 0, 1)
+				time.Sleep(2 * time.Second)
+				l.stop(old)
+				l.chargeWithoutJob("us", 0)
+
+				l.usageTakes.Store(0)
+				l.start("us", old.Node)
+				if joinsLater {
+					next = l.in("us")[1]
+				}
+				time.Sleep(2 * time.Minute)
+				l.check(next, "hourly", 0, 1)
+				time.Sleep(10 * time.Second) // its report has the earlier charge too, which 0.11.0 would have handed on
+				l.audit(time.Now())
+			})
+		})
+	}
+}
+
+// chargeWithoutJob leaves a charge in Redis that no node has queued.
+func (l *laggingLife) chargeWithoutJob(region string, customer int) {
+	p := &pod{}
+	p.Limiter = regional.New(regional.Config{Region: region, Node: "alone", Store: l.redis[region].server.Store, Peers: peer.Alone(region, "alone")})
+	defer p.Close()
+
+	p.SetPolicies(l.policies)
+	l.check(p, "hourly", customer, 1)
+}
+
+// The node has no lasting volume and no grace, and a report takes longer than its last one may.
+func TestANodeThatStopsWaitsForASlowLedger(t *testing.T) {
+	t.Parallel()
+	onSite(t, layout{regions: 1, nodes: 1}, func(s *site) {
+		l := &laggingLife{site: s}
+		p := l.in("us")[0]
+		l.usageTakes.Store(int64(4 * time.Second))
+		l.check(p, "hourly", 0, 1)
+		time.Sleep(20 * time.Second)
+
+		l.check(p, "hourly", 0, 1)
+		l.stop(p)
+
+		bills, _ := l.billed()
+		assert.Equal(t, l.soldBefore(time.Now()), bills)
 	})
 }
 
@@ -238,6 +307,7 @@ func TestScriptsPerCheckWithTheGuidesLimits(t *testing.T) {
 		}
 	}
 	lagging := func(l *laggingLife) {
+		time.Sleep(time.Until(nextHour()))
 		l.usageTakes.Store(int64(25 * time.Second))
 		quietPass(l)
 	}

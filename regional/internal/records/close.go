@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/quota"
@@ -19,8 +20,9 @@ func (k *Keeper) Closed() {
 	k.work.Close() // waits for the work that this has started
 	k.Holder.MoveToNeighbour(ctx)
 
-	// A scan must find the charges that other nodes have left to unfinished jobs. If the store fails, those nodes put them back.
-	if since := k.Spreader.Unfinished(); !since.IsZero() && !k.Copies.Store.FailedWithin(known.RecentFor) {
+	// A scan must find the charges that other nodes have left to unfinished jobs. If the store has failed since, those nodes put them back.
+	since := k.Spreader.Unfinished()
+	if !since.IsZero() && !k.Copies.Store.FailedWithin(min(known.RecentFor, time.Since(since))) {
 		k.Known.Backlog.Drop(since)
 	}
 

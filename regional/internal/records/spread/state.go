@@ -115,20 +115,21 @@ func (s *Spreader) stateAfter(c *Check) State {
 		return max(c.Found, Changed)
 	case !c.Charged:
 		return Spread
-	case s.isQueuedElsewhere(&c.Marks):
+	case s.isQueuedElsewhere(c):
 		return Spread
 	}
 	return Routine
 }
 
 // isQueuedElsewhere reports whether a routine charge can be left to the job of an earlier one.
-func (s *Spreader) isQueuedElsewhere(marks *mark.Charge) bool {
-	if !marks.Queued || s.regions.Partitioned() { // a sync that waits for a silent region leaves the mark behind
+func (s *Spreader) isQueuedElsewhere(c *Check) bool {
+	if !c.Marks.Queued || s.regions.Partitioned() { // a sync that waits for a silent region leaves the mark behind
 		return false
 	}
 
 	// Release 0.11.0 does not expect checks to rely on its jobs for a record that awaits the ledger.
-	return marks.Trust == mark.Compared || !s.regions.HasOlderNeighbour()
+	// It may have stopped without finishing one, and the mark outlasts it.
+	return c.Marks.Trust == mark.Compared || !s.regions.MayHaveHadOlderNode(c.Account.Start)
 }
 
 // StateOf returns the state of a copy that was read from the store: Spread, Routine or Changed.
