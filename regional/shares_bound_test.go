@@ -10,7 +10,7 @@ type incident struct {
 	moved float64
 	// turnover is what the customer spent or got back until the last fault ended, and refunded the latter.
 	turnover, refunded float64
-	// unrepaired says that faults overlapped, or met a refund.
+	// unrepaired says that faults overlapped or met a refund, or that shares moved during a partition.
 	unrepaired bool
 
 	// departures counts the regions that were drained or lost, and afterBurst those that went after a burst in several regions.

@@ -173,6 +173,9 @@ func (s *troubled) moveTo(busiest string) {
 		}
 
 		s.known.moved += min(0.05, distance)
+		if len(s.apart) > 0 {
+			s.known.unrepaired = true
+		}
 		for _, region := range regions {
 			s.shares[region] += min(1, 0.05/distance) * (target[region] - s.shares[region])
 		}
