@@ -228,7 +228,8 @@ func TestManyCoordinators(t *testing.T) {
 		if sum := now.Shares["ap"] + now.Shares["eu"] + now.Shares["us"]; math.Abs(sum-1) > 1e-9 {
 			t.Fatalf("shares %v sum to %v", now.Shares, sum)
 		}
-		moves := math.Floor(float64(now.Moved.Sub(last.Moved)) / float64(interval))
+		const rest = interval - interval/40 // a look that comes so early still takes its step
+		moves := math.Floor(float64(now.Moved.Sub(last.Moved)) / float64(rest))
 		if grown := now.Shares["us"] - last.Shares["us"]; last.Shares != nil && grown > 0.05*moves+1e-9 {
 			t.Fatalf("us grew by %v in %v", grown, now.Moved.Sub(last.Moved))
 		}
