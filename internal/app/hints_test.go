@@ -96,6 +96,5 @@ func TestHintsOnStages(t *testing.T) {
 	require.Len(t, hints, 1)
 	assert.Contains(t, hints[0].GetMessage(), `policy strangers counts by ip, but its conditions on ["weir.known"] put it in the stage plan`)
 
-	older := &weirv1.Traffic{Checks: 10}
-	assert.Empty(t, fleet.Hints([]*weirv1.Traffic{{Checks: 10, Stages: &weirv1.StageCounts{Plan: 10}}, older}))
+	assert.Empty(t, fleet.Hints([]*weirv1.Traffic{{Checks: 10, Stages: &weirv1.StageCounts{Plan: 10}}, nil}), "a node did not answer")
 }

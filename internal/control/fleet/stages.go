@@ -19,6 +19,9 @@ func UsesStages(nodes []*weirv1.Traffic) bool {
 func doubleCharges(nodes []*weirv1.Traffic, window string) []*weirv1.Hint {
 	var checks, address, plan int64
 	for _, n := range nodes {
+		if n == nil {
+			return nil // a node that did not answer may have had the address checks
+		}
 		checks += n.GetChecks()
 		address += n.GetStages().GetAddress()
 		plan += n.GetStages().GetPlan()
