@@ -70,7 +70,7 @@ func TestSecureAClusterGuide(t *testing.T) {
 	// A reader types more slowly than a change travels to the node.
 	const explain = "weir explain probe=1 --server $NODE --token-file gateway.token"
 	await(explain + " | grep 'source: store'")
-	ofNodes, _, _ := strings.Cut(string(page.Section(t, "Check the protection")), "Confirm that responses") // the rest needs a proxy
+	ofNodes, _, _ := strings.Cut(string(page.Section(t, "Check the protection")), "If the TLS handshake") // the rest needs a proxy
 	guide.Page(ofNodes).Run(t, env)
 	const revoke = "revoke gateway --token-file admin.token"
 	transcript.Section(t, "Use and revoke a token").Replace(revoke, revoke+"; while [ $SECONDS -lt 60 ] && "+explain+" &>/dev/null; do :; done").Run(t, env)

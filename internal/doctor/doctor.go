@@ -132,7 +132,7 @@ func (s *Service) examine(ctx context.Context, t *target) (f Findings) {
 	t.traffic = res.GetTraffic()
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		f.warn("version", "this process runs an older version of Weir, which doctor cannot check", finishUpgrade)
+		f.warn("version", "runs an older version of Weir, which doctor cannot check", finishUpgrade)
 		return about(t.name, f)
 	case err != nil:
 		f.fail("reachability", fmt.Sprintf("%s cannot inspect this process: %v", s.Name, err),

@@ -25,7 +25,7 @@ func TestACostFitsIfEveryRegionCouldSpendAsMuch(t *testing.T) {
 }
 
 func TestTheScriptsHaveTheSameThresholds(t *testing.T) {
-	script, err := os.ReadFile("../../../lua/record_check.lua")
+	script, err := os.ReadFile("../../../lua/routine.lua")
 	require.NoError(t, err)
 
 	require.Contains(t, string(script), fmt.Sprintf("local SYNC_DIVISOR = %d\n", SyncDivisor))
