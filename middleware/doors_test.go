@@ -99,8 +99,9 @@ func TestHTTP2WithoutTLSIsCountedOrRefused(t *testing.T) {
 			}
 			s := serve(t, handler)
 
-			client := http.Client{Transport: &http.Transport{Protocols: &http.Protocols{}}}
-			client.Transport.(*http.Transport).Protocols.SetUnencryptedHTTP2(true)
+			protocols := &http.Protocols{}
+			protocols.SetUnencryptedHTTP2(true)
+			client := http.Client{Transport: &http.Transport{Protocols: protocols}}
 			defer client.CloseIdleConnections()
 			for range 20 {
 				r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL, http.NoBody)

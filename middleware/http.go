@@ -30,10 +30,11 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			return
 		}
 
+		ctx := r.Context()
 		r = l.config.withoutUncounted(r)
-		a := l.admit(r.Context(), r)
+		a := l.admit(ctx, r)
 		defer a.release()
-		l.watchHTTP(r.Context(), w.Header(), a)
+		l.watchHTTP(ctx, w.Header(), a)
 		a.setHeaders(w.Header())
 		if a.refusal != nil {
 			l.render(w, r, *a.refusal)
@@ -41,10 +42,11 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 		}
 
 		if a.stage == StageAddress {
-			r = r.WithContext(context.WithValue(r.Context(), addressKey{}, a))
+			ctx = context.WithValue(ctx, addressKey{}, a)
+			r = r.WithContext(ctx)
 		}
 		if l.config.Corrections {
-			r = r.WithContext(a.attach(r.Context()))
+			r = r.WithContext(a.attach(ctx))
 		}
 
 		if a.freed != nil && !l.config.WrapWriter && mayAssert(next, w) {

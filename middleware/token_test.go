@@ -2,6 +2,7 @@ package middleware
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -32,10 +33,11 @@ func TestANewTokenReachesCallsAndBatches(t *testing.T) {
 	s.Start()
 	defer s.Close()
 
-	config := DialConfig{URLs: []string{s.URL}, TokenFunc: func() string { return token.Load().(string) }}
+	config := DialConfig{URLs: []string{s.URL}, TokenFunc: func() string { return fmt.Sprint(token.Load()) }}
 	client, err := DialNodes(config)
 	require.NoError(t, err)
-	require.IsType(t, &batchingClient{}, client)
+	batching, ok := client.(*batchingClient)
+	require.True(t, ok)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
@@ -44,8 +46,8 @@ func TestANewTokenReachesCallsAndBatches(t *testing.T) {
 		_, _ = client.Release(ctx, &weirv1.ReleaseRequest{})
 		assert.Equal(t, "Bearer "+current, seen.Swap(""))
 
-		awaitStreams(ctx, t, client.(*batchingClient))
-		answers := together(ctx, t, client.(*batchingClient), 2)
+		awaitStreams(ctx, t, batching)
+		answers := together(ctx, t, batching, 2)
 		assert.Equal(t, []string{"batched", "batched"}, []string{<-answers, <-answers})
 		assert.Equal(t, "Bearer "+current, seen.Load())
 	}

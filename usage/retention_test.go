@@ -17,7 +17,7 @@ func TestAnExportWarnsOfPeriodsBeyondTheRetention(t *testing.T) {
 	const day = 24 * time.Hour
 	f := setup(t, usage.NewMemory())
 	ledger := usage.New(usage.Config{Store: f.store, Policies: f.policies, Regions: f, Retention: 400 * day, HourlyRetention: 7 * day})
-	ago := func(days time.Duration) time.Time { return f.now.Add(-days * day) }
+	ago := func(days int) time.Time { return f.now.Add(-time.Duration(days) * day) }
 	label := func(kind string, at time.Time) usage.Filter {
 		return usage.Filter{Period: periodOf(kind, quota.Numbers{}, at).Label}
 	}

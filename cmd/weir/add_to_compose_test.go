@@ -58,7 +58,7 @@ func newShop(t *testing.T) *shop {
 
 	user := services["postgres"].Environment["POSTGRES_USER"]
 	database := initializeAsTheImage(t, postgres, map[string]string{"POSTGRES_USER": user, "POSTGRES_DB": user, "POSTGRES_PASSWORD": s.secret("postgres-password")})
-	require.NoError(t, os.WriteFile(filepath.Join(postgres.Dir, "pg_hba.conf"), []byte("host all all samehost scram-sha-256\n"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(postgres.Dir, "pg_hba.conf"), []byte("host all all samehost scram-sha-256\n"), 0o600)) //nolint:dupword // any database and any user
 	s.do(fmt.Sprintf("sed -i s/postgres:5432/%s/ shop/weir/secrets/postgres-url && echo log_statement=ddl >> %s/postgresql.conf", database, postgres.Dir))
 
 	var settings []string

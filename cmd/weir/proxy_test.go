@@ -43,7 +43,7 @@ func startPHP(t *testing.T, script string, env ...string) string {
 	// PHP's workers end only if their whole process group gets the signal, which timeout passes on.
 	cmd := exec.CommandContext(t.Context(), "timeout", "10m", "php", "-q", "-S", address, "app.php")
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(env, "PATH="+os.Getenv("PATH"))
+	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH")}, env...)
 	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "app.php"), []byte(script), 0o600))
 	guide.Serve(t, cmd, address)
 	return address

@@ -194,13 +194,13 @@ func (pg *customerPage) readDirectory(ctx context.Context, v *customerView, poli
 	}
 	list, err := pg.blockAPI.ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: blocked, Limit: paging.Max})
 	for _, b := range list.GetBlocks() {
-		v.addBlock(b, s.customer)
+		addBlock(v, b, s.customer)
 	}
 	return err
 }
 
 // addBlock lists a block, and marks the key that it is on. c is nil for a stranger.
-func (v *customerView) addBlock(b *weirv1.Block, c *directory.Customer) {
+func addBlock(v *customerView, b *weirv1.Block, c *directory.Customer) {
 	named := namedBlock{b, b.GetValue()}
 	if c != nil && b.GetAttribute() == directory.KeyAttribute {
 		if key, has := keyBehind(c, b.GetValue()); has {

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 
@@ -76,7 +77,7 @@ func TestAnAdminDecidesABillToReview(t *testing.T) {
 			assert.Contains(t, listed, "bolt")
 			billed, err := c.Usage.GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: form["customer"]})
 			require.NoError(t, err)
-			assert.Equal(t, want.overage, fmt.Sprint(billed.GetEntries()[0].GetOverage()), "the button has shown the overage")
+			assert.Equal(t, want.overage, strconv.FormatInt(billed.GetEntries()[0].GetOverage(), 10), "the button has shown the overage")
 			assert.Regexp(t, `(?s)include.*acme.*agreed by phone`, get(t, c, "audit").Body.String())
 		})
 	}

@@ -174,7 +174,7 @@ func TestCallersWhoHangUp(t *testing.T) {
 	})
 
 	for name, breakOff := range map[string]func(*call){
-		"cut off":   func(c *call) { _ = c.Conn.(interface{ CloseWrite() error }).CloseWrite() },
+		"cut off":   func(c *call) { _ = c.Conn.(interface{ CloseWrite() error }).CloseWrite() }, //nolint:errcheck // it is TCP
 		"malformed": func(c *call) { c.write("nonsense\r\n") },
 	} {
 		t.Run("pay for an upload that is "+name, func(t *testing.T) {
@@ -238,7 +238,7 @@ func TestOnlyTheShutdownWaitsForACorrection(t *testing.T) {
 			t.Parallel()
 			hanging := &hangingNode{gate: newGate(t)}
 			s := startSite(t, node, c.app, func(c *setup) {
-				hanging.LimiterServiceClient = c.Node.(patientNode)
+				hanging.LimiterServiceClient, _ = c.Node.(patientNode)
 				c.Node = hanging
 			})
 			s.send("GET /").reply().text()

@@ -67,7 +67,7 @@ func exchangeIn(ctx context.Context) *exchange {
 func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 	ctx, disconnect := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer disconnect()
-	defer context.AfterFunc(x.proxy.aborted, disconnect)()
+	defer context.AfterFunc(x.proxy.aborted, disconnect)() //nolint:contextcheck // the end of the shutdown's grace
 	defer context.AfterFunc(r.Context(), func() {
 		background.Sleep(ctx, x.proxy.hangUpWait)
 		disconnect()

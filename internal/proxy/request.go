@@ -117,9 +117,10 @@ func target(app, sent *url.URL) *url.URL {
 
 	// An opaque path with two slashes would be sent as a host. RawPath is used only if all of it is
 	// valid, so escape the bytes that are not. Otherwise %2F would become a slash.
+	const allowed = "/%!$&'()*+,;=:@[]"
 	var valid strings.Builder
 	for i := range len(path) {
-		if c := path[i : i+1]; strings.Contains("/%!$&'()*+,;=:@[]", c) {
+		if c := path[i : i+1]; strings.ContainsAny(c, allowed) {
 			valid.WriteString(c)
 		} else {
 			valid.WriteString(url.PathEscape(c))

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"runtime"
 	"strconv"
@@ -109,9 +110,7 @@ func TestTheAppGetsTheHeadersThatWereCounted(t *testing.T) {
 			require.Equal(t, http.StatusOK, s.send("GET /", c.sent...).reply().StatusCode)
 
 			if c.want["X-Forwarded-For"] == nil {
-				for name, values := range ours {
-					c.want[name] = values
-				}
+				maps.Copy(c.want, ours)
 			}
 			c.want.Set("X-Api-Key", s.key)
 			assert.Equal(t, c.want, receive(t, seen).Header)

@@ -3,6 +3,7 @@ package postgres_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,20 +35,20 @@ func newKeyedStore(t *testing.T, rows policystore.Backend) *keyedStore {
 
 func (s *keyedStore) apply(t *testing.T, policies ...string) {
 	t.Helper()
-	var text string
+	var text strings.Builder
 	for _, fields := range policies {
-		text += "- { limit: 3/day, onStoreFailure: open, " + fields + " }\n"
+		text.WriteString("- { limit: 3/day, onStoreFailure: open, " + fields + " }\n")
 	}
-	parsed, err := quota.ParseFiles([]quota.File{{Text: text}})
+	parsed, err := quota.ParseFiles([]quota.File{{Text: text.String()}})
 	require.NoError(t, err)
 	_, err = s.Apply(t.Context(), policystore.Change{Policies: parsed})
 	require.NoError(t, err)
 }
 
-func (s *keyedStore) set(t *testing.T, policy, value string, capacity int64, expires time.Time) {
+func (s *keyedStore) set(t *testing.T, policy string, capacity int64, expires time.Time) {
 	t.Helper()
 	numbers := &quota.Numbers{Capacity: &capacity, RefillPerDay: 1}
-	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: policy, Key: []string{value}, Numbers: numbers, Expires: expires}))
+	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: policy, Key: []string{rawKey}, Numbers: numbers, Expires: expires}))
 }
 
 func (s *keyedStore) limit(t *testing.T, policy, attribute, value string) quota.Limit {
@@ -69,8 +70,8 @@ func (s *keyedStore) find(t *testing.T, q policystore.OverrideQuery) []quota.Ove
 func TestKeysChangeOnceAllMembersHaveThem(t *testing.T) {
 	pool := open(t)
 	s := newKeyedStore(t, postgres.New(pool))
-	s.set(t, "api", rawKey, 7, time.Time{})
-	s.set(t, "api", rawKey, 9, time.Now().Add(time.Hour))
+	s.set(t, "api", 7, time.Time{})
+	s.set(t, "api", 9, time.Now().Add(time.Hour))
 
 	storesSecret := func() (found bool) {
 		require.NoError(t, pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM overrides o WHERE o::text LIKE '%s3cret%')`).Scan(&found))
@@ -111,7 +112,7 @@ func TestASealedOverrideAnswersToItsValueAndDigest(t *testing.T) {
 			s.older = nil
 			require.NoError(t, s.AdoptKeys(t.Context()))
 			s.apply(t, "id: licence, key: license_key")
-			s.set(t, "licence", rawKey, 7, time.Time{})
+			s.set(t, "licence", 7, time.Time{})
 
 			for _, q := range []policystore.OverrideQuery{{Policy: "licence", Key: []string{rawKey}}, {Search: rawKey}, {Search: keyhash.Digest(rawKey)}} {
 				found := s.find(t, q)
@@ -121,7 +122,7 @@ func TestASealedOverrideAnswersToItsValueAndDigest(t *testing.T) {
 			assert.Empty(t, s.find(t, policystore.OverrideQuery{Search: "s3cret"}))
 
 			s.apply(t, "id: licence, key: license_key, secret: []")
-			s.set(t, "licence", rawKey, 8, time.Time{})
+			s.set(t, "licence", 8, time.Time{})
 			assert.Len(t, s.find(t, policystore.OverrideQuery{}), 1, "the same override after opting out")
 			assert.EqualValues(t, 8, s.limit(t, "licence", "license_key", rawKey).Capacity)
 
@@ -140,7 +141,7 @@ func TestNoOverrideOfAnEarlierReleaseKeepsItsSecret(t *testing.T) {
 	key := []string{"acme", rawKey, "GET /Docs"}
 	numbers := &quota.Numbers{Capacity: new(int64(8)), RefillPerDay: 1}
 	require.NoError(t, s.SetOverride(t.Context(), quota.Override{Policy: "pages", Key: key, Numbers: numbers}))
-	s.set(t, "api", rawKey, 7, time.Time{})
+	s.set(t, "api", 7, time.Time{})
 	_, err := s.Apply(t.Context(), policystore.Change{Delete: []string{"api"}})
 	require.NoError(t, err)
 

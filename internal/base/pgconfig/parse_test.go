@@ -75,11 +75,11 @@ func TestValidStringsKeepTheirMeaning(t *testing.T) {
 // shown is what the error of a connection can name.
 func shown(config *pgxpool.Config) string {
 	c := config.ConnConfig
-	text := fmt.Sprint(c.User, c.Host, c.Port, c.Database, c.RuntimeParams)
+	hosts := []string{c.Host}
 	for _, fallback := range c.Fallbacks {
-		text += fallback.Host
+		hosts = append(hosts, fallback.Host)
 	}
-	return text
+	return fmt.Sprint(c.User, hosts, c.Port, c.Database, c.RuntimeParams)
 }
 
 func TestAnyPasswordArrivesWholeOrIsRefused(t *testing.T) {

@@ -62,7 +62,7 @@ func invoiceEndedMonth(t *testing.T, checkout, state string, toReview bool) (sen
 	const row = `{"meter": "calls", "customer": [%q], "period": "month:2026-11", "end": "2026-12-01T00:00:00Z", "overage": 7, "final": true, "toReview": %t}`
 	export := "[" + fmt.Sprintf(row, "ordinary", false) + "," + fmt.Sprintf(row, "reviewed", toReview) + "]"
 	programs := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(programs, "weir"), []byte("#!/bin/sh\necho '"+export+"'\n"), 0o700)) //nolint:gosec // it must run
+	require.NoError(t, os.WriteFile(filepath.Join(programs, "weir"), []byte("#!/bin/sh\necho '"+export+"'\n"), 0o700))
 
 	var mu sync.Mutex
 	billing := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

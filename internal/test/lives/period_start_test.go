@@ -347,7 +347,7 @@ func TestScriptsPerCheckWithTheGuidesLimits(t *testing.T) {
 
 func (s *site) scripts() (sum int64) {
 	for _, r := range s.redis {
-		sum += int64(r.server.Scripts())
+		sum += r.server.Scripts()
 	}
 	return sum
 }

@@ -135,9 +135,10 @@ func sendGRPC(ctx context.Context, t *testing.T, address string, target *url.URL
 	require.NoError(t, err)
 	defer conn.Close()
 
+	var pairs []string
 	for name := range header {
-		ctx = metadata.AppendToOutgoingContext(ctx, name, header.Get(name))
+		pairs = append(pairs, name, header.Get(name))
 	}
-	err = conn.Invoke(ctx, target.Path, &emptypb.Empty{}, &emptypb.Empty{})
+	err = conn.Invoke(metadata.AppendToOutgoingContext(ctx, pairs...), target.Path, &emptypb.Empty{}, &emptypb.Empty{})
 	return answer{status: status.Code(err).String()}
 }

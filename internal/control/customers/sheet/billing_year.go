@@ -39,7 +39,7 @@ func (s *Sheet) startsBillingYears(h *header, c *Column) (bool, error) {
 func (s *Sheet) wasAddedToExport(h *header, c *Column) (isSource bool, _ error) {
 	first, err := h.body().next()
 	if err != nil || len(first) <= idColumn || s.options.Directory == nil {
-		return false, nil //nolint:nilerr // a later pass reports a damaged file
+		return false, nil // a later pass reports a damaged file
 	}
 	id := first[idColumn]
 

@@ -8,7 +8,7 @@ type packedCells string
 func pack(cells []cell) packedCells {
 	packed := make([]byte, 0, 256)
 	for _, c := range cells {
-		packed = binary.AppendUvarint(packed, uint64(c.column.Number)) //nolint:gosec // it counts from 1
+		packed = binary.AppendUvarint(packed, uint64(c.column.Number))
 		packed = binary.AppendUvarint(packed, uint64(len(c.text)))
 		packed = append(packed, c.text...)
 	}
@@ -20,7 +20,7 @@ func (p packedCells) unpack(columns []Column) (cells []cell) {
 	next := func() int {
 		n, size := binary.Uvarint(rest)
 		rest = rest[size:]
-		return int(n) //nolint:gosec // it was an int
+		return int(n)
 	}
 
 	for len(rest) > 0 {

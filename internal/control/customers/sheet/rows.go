@@ -108,7 +108,7 @@ func (s *Sheet) addKey(row, customer int, k rowKey) {
 	case !seen && len(e.keys) == directory.MaxKeys:
 		s.refuse(row, k.column, fmt.Sprintf("a customer can have at most %d keys; remove some", directory.MaxKeys))
 	case !seen:
-		s.keyRows[k.Hash] = keyRow{int32(row), int32(customer), k.column} //nolint:gosec // see keyRow
+		s.keyRows[k.Hash] = keyRow{int32(row), int32(customer), k.column}
 		e.keys = append(e.keys, k.Key)
 		if !k.InForce(time.Now()) {
 			s.ended++
