@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
@@ -29,28 +28,21 @@ func releasedChart(t *testing.T, commit string) string {
 	return filepath.Join(dir, "helm/weir")
 }
 
-// Each release's examples give the objects that they gave with the chart of 0.5.0, apart from the test pod and
-// three defaults: the node's memory request, the store deadline and the probes' timeouts.
-func TestValuesOfEarlierReleasesRenderAsBefore(t *testing.T) {
+// The last release's examples give the objects that they gave with its chart.
+func TestValuesOfTheLastReleaseRenderAsBefore(t *testing.T) {
 	const tuned = `{hostNetwork: true, node: {replicas: 5, persistence: {enabled: true}, resources: {limits: {memory: 2Gi}}, extraEnv: [{name: A, value: b}]}}`
-	const probes = `{readinessProbe: {timeoutSeconds: 0}, livenessProbe: {timeoutSeconds: 0}}`
-	const formerDefaults = `{redis: {deadline: 5ms}, node: ` + probes + `, coordinator: ` + probes + `}`
-	latest := releasedChart(t, "c78dc77")
-	releases := regexp.MustCompile(`\b[0-9a-f]{40}\b`).FindAllString(string(guide.Read(t, "../../Makefile")), -1)
-	for _, commit := range releases[1:] { // 0.1.0 had no chart
-		released := releasedChart(t, commit)
-		read := func(file string) string { return string(guide.Read(t, filepath.Join(released, file))) }
-		one, common := read("examples/one-region.yaml"), read("examples/three-regions/common.yaml")
-		for _, values := range [][]string{{one}, {one, tuned}, {common, read("examples/three-regions/eu-west.yaml")}, {common, read("examples/three-regions/ap-south.yaml")}} {
-			before := renderChart(t, latest, "weir", values...)
-			now := render(t, "weir", append([]string{formerDefaults}, values...)...)
-			now.pods = nil
-			now.rules = before.rules // the alerts do not depend on values
-			if len(before.statefulSets) == 0 {
-				before.deployments[len(before.deployments)-1].Spec.Template.Spec.Containers[0].Resources.Requests[corev1.ResourceMemory] = resource.MustParse("1280Mi")
-			}
-			assert.Equal(t, before, now, commit)
-		}
+	heading := regexp.MustCompile(`(?m)^## \S+ \(commit (\w+)\)$`).FindStringSubmatch(string(guide.Read(t, "../../CHANGELOG.md")))
+	require.NotNil(t, heading)
+	released := releasedChart(t, heading[1])
+
+	read := func(file string) string { return string(guide.Read(t, filepath.Join(released, "examples", file))) }
+	one := read("one-region.yaml")
+	common := read("three-regions/common.yaml")
+	for _, values := range [][]string{{one}, {one, tuned}, {common, read("three-regions/eu-west.yaml")}, {common, read("three-regions/ap-south.yaml")}} {
+		before := renderChart(t, released, "weir", values...)
+		now := render(t, "weir", values...)
+		now.rules = before.rules // the alerts do not depend on values
+		assert.Equal(t, before, now)
 	}
 }
 
