@@ -257,7 +257,7 @@ func (s shop) showsBalance(t *testing.T) {
 	check.Look = false
 	charged, err := s.a.Check(ctx, check)
 	require.NoError(t, err)
-	require.True(t, charged.GetAllowed())
+	require.True(t, charged.GetAllowed(), "%v", charged)
 	expect(nil, "free 100+0-30=70", "burst 500+0-30=470")
 
 	_, err = s.UpdateCustomer(ctx, &weirv1.UpdateCustomerRequest{Customer: onPlan("acme", "pro")})
