@@ -79,10 +79,14 @@ func (b *Backend) AddRevision(ctx context.Context, r policystore.Revision, polic
 	return b.exec(ctx, `INSERT INTO revisions VALUES ($1, $2, $3, $4, $5, $6)`, r.Number, r.Author, r.Message, r.Time, string(policies), r.Keying)
 }
 
+// revisionRows also works before the column keying exists, since weir serve reads policies while a migration waits.
+// An inner name hides an outer one.
+const revisionRows = `(SELECT ''::text AS keying) absent, LATERAL (SELECT number, author, message, time, keying, policies FROM revisions) r`
+
 // Revisions lists revisions, newest first.
 func (b *Backend) Revisions(ctx context.Context, before int64, limit int) ([]policystore.Revision, error) {
 	return query(ctx, b, pgx.RowToStructByPos[policystore.Revision],
-		`SELECT number, author, message, time, keying FROM revisions WHERE number < $1 ORDER BY number DESC LIMIT $2`, before, limit)
+		`SELECT number, author, message, time, r.keying FROM `+revisionRows+` WHERE number < $1 ORDER BY number DESC LIMIT $2`, before, limit)
 }
 
 // Policies returns the JSON of a revision.
@@ -93,8 +97,8 @@ func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte
 
 // PastQuotas visits every revision with the JSON of its calendar quotas, newest first. It is for Weir's own use.
 func (b *Backend) PastQuotas(ctx context.Context, visit func(policystore.Revision, []byte) error) error {
-	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, keying, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')
-		FROM revisions ORDER BY number DESC`)
+	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, r.keying, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')
+		FROM `+revisionRows+` ORDER BY number DESC`)
 	defer rows.Close()
 	for rows.Next() {
 		var r policystore.Revision
