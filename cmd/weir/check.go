@@ -129,9 +129,11 @@ func describeBlock(r *weirv1.CheckRequest, b *weirv1.Blocked) string {
 	if b.GetValue() == "" {
 		return fmt.Sprintf("%s is blocked until %s", target, until)
 	}
+
+	// The command has the stored digest, under which the list shows a key that belongs to no customer.
 	name := sentKeyName(r.GetAttributes(), b.GetValue())
 	return fmt.Sprintf("%s=%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %s",
-		target, quoteValue(name), until, shell.Word(target+"="+name))
+		target, quoteValue(name), until, shell.Word(target+"="+b.GetValue()))
 }
 
 // checkAndWait returns a denial, or an admission whose turn has come.

@@ -53,7 +53,7 @@ func TestANodeThatLosesItsCoordinatorCostsNoToken(t *testing.T) {
 	for _, mode := range failureModes {
 		s.await(func(c *assert.CollectT) { assert.NotEqual(c, held[mode], shareIn(s.status(c), mode, "us")) })
 	}
-	s.awaitWait("not-heard", "the new division of the limits may not have reached us/us-1")
+	s.awaitWait("not-heard", "the shares may not have reached us/us-1")
 
 	spent := map[string]int{}
 	for _, mode := range failureModes {
