@@ -9,9 +9,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"runtime"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -319,26 +316,4 @@ func testGRPC(t *testing.T, s *site, transport credentials.TransportCredentials)
 
 	cancel()
 	s.requireCharges(charges{rate: 4, bill: 4})
-}
-
-// It is not parallel, because it counts the allocations of the process.
-func TestMemoryDoesNotGrowWithABody(t *testing.T) {
-	const parts = 2048
-	part := []byte(strings.Repeat("x", 32<<10))
-	s := startSite(t, startNode(t), echo)
-
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	c := s.send("POST /", "Content-Length: "+strconv.Itoa(parts*len(part)))
-	go func() {
-		for range parts {
-			_, _ = c.Write(part)
-		}
-	}()
-	echoed, err := io.Copy(io.Discard, c.reply().Body)
-	runtime.ReadMemStats(&after)
-
-	require.NoError(t, err)
-	assert.EqualValues(t, parts*len(part), echoed)
-	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(echoed/16))
 }

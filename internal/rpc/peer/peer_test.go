@@ -35,7 +35,8 @@ type network struct {
 	nodes    map[string]rpc.Limiter
 	view     atomic.Pointer[regional.View]
 	requests atomic.Int64
-	dead     string // a node that accepts requests and never answers
+	dead     string         // a node that accepts requests and never answers
+	starting sync.WaitGroup // holds calls back until nodes is complete
 }
 
 type link struct {
@@ -44,6 +45,7 @@ type link struct {
 }
 
 func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
+	l.starting.Wait()
 	if r.URL.Host == l.dead {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
@@ -78,6 +80,7 @@ func inNetworkOf(t *testing.T, storeOf func(region string) regional.Store, dead,
 			members = append(members, regional.Member{Name: name, Region: name[:1], URL: "http://" + name})
 		}
 		n := &network{nodes: map[string]rpc.Limiter{}, dead: dead}
+		n.starting.Add(1)
 		n.view.Store(regional.NewView(members))
 		stores := map[string]regional.Store{"a": storeOf("a"), "b": storeOf("b")}
 		for _, m := range members {
@@ -89,6 +92,7 @@ func inNetworkOf(t *testing.T, storeOf func(region string) regional.Store, dead,
 			l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
 			n.nodes[m.Name] = rpc.Limiter{Limiter: l}
 		}
+		n.starting.Done()
 		defer time.Sleep(time.Minute)
 		test(t, n)
 	})
