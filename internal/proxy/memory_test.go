@@ -1,7 +1,3 @@
-//go:build !race
-
-// The race detector makes a sync.Pool drop its buffers at random.
-
 package proxy
 
 import (
@@ -15,24 +11,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// It is not parallel, because it counts the allocations of the process.
+// It is not parallel, because it measures the heap of the process.
 func TestMemoryDoesNotGrowWithABody(t *testing.T) {
 	const parts = 2048
 	part := []byte(strings.Repeat("x", 32<<10))
+	size := int64(parts * len(part))
 	s := startSite(t, startNode(t), echo)
+	before := liveHeap()
 
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	c := s.send("POST /", "Content-Length: "+strconv.Itoa(parts*len(part)))
+	// The last byte never comes, so the request is still open when the heap is measured.
+	c := s.send("POST /", "Content-Length: "+strconv.FormatInt(size+1, 10))
 	go func() {
 		for range parts {
 			_, _ = c.Write(part)
 		}
 	}()
-	echoed, err := io.Copy(io.Discard, c.reply().Body)
-	runtime.ReadMemStats(&after)
-
+	_, err := io.CopyN(io.Discard, c.reply().Body, size-int64(len(part)))
 	require.NoError(t, err)
-	assert.EqualValues(t, parts*len(part), echoed)
-	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(echoed/16))
+
+	assert.Less(t, liveHeap()-before, size/16)
+}
+
+func liveHeap() int64 {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
 }
