@@ -86,7 +86,8 @@ type slip struct {
 	used     int64
 }
 
-var remedy = regexp.MustCompile(`run weir (usage include [^,\n]+)`)
+// remedy finds the commands that change a bill.
+var remedy = regexp.MustCompile(`(?m)^ +weir (usage include .+ --(?:planned|amount).*)$`)
 
 func TestMistakenMonthsAreRightOrToReview(t *testing.T) {
 	t.Parallel()
