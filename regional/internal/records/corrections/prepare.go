@@ -3,7 +3,6 @@ package corrections
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
@@ -57,8 +57,8 @@ func (cr *Corrector) nameTerms(ctx context.Context, c *quota.Correction, r *quot
 // mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.
 func (cr *Corrector) mayHaveLostData(c *quota.Copy) bool {
 	// Lost markers would have expired by now, even by another clock.
-	began, err := strconv.ParseInt(strings.TrimPrefix(c.Version.Writer, cr.self.Region+"@"), 10, 64)
-	if err == nil && time.Since(time.UnixMicro(began)) > 2*quota.CorrectionMemory {
+	began, known := copies.WriterStart(c.Version.Writer)
+	if known && time.Since(began) > 2*quota.CorrectionMemory {
 		return false
 	}
 

@@ -8,6 +8,7 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
@@ -129,7 +130,19 @@ func (s *Spreader) isQueuedElsewhere(c *Check) bool {
 
 	// Release 0.11.0 does not expect checks to rely on its jobs for a record that awaits the ledger.
 	// It may have stopped without finishing one, and the mark outlasts it.
-	return c.Marks.Trust == mark.Compared || !s.regions.MayHaveHadOlderNode(c.Account.Start)
+	return c.Marks.Trust == mark.Compared || !s.regions.MayHaveHadOlderNode(earliestCharge(c))
+}
+
+// earliestCharge returns a time before every charge that a record's marks count.
+func earliestCharge(c *Check) time.Time {
+	const redisMayBeAhead = 3 * time.Second // weir doctor warns from 1 s
+
+	began, known := copies.WriterStart(c.Marks.Writer)
+	began = began.Add(-redisMayBeAhead)
+	if known && began.After(c.Account.Start) {
+		return began
+	}
+	return c.Account.Start
 }
 
 // StateOf returns the state of a copy that was read from the store: Spread, Routine or Changed.
