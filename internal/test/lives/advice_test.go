@@ -26,13 +26,15 @@ var (
 	namedRow       = regexp.MustCompile(`the row (\w+), (\w+), ([\w:-]+) `)
 	namedBill      = regexp.MustCompile(`the bill of (\w+) \((\w+), ([\w:-]+)\)`)
 	promisedBill   = regexp.MustCompile(`[Tt]o (?:invoice|bill) an overage of (\d+) (?:beyond |\()(\d+) included`)
-	advisedCommand = regexp.MustCompile(`run:?\s+weir .*`)
+	advisedCommand = regexp.MustCompile(`run:?\s+weir (?:usage include|grant) .*`)
 	undoneCause    = regexp.MustCompile(`changed back|'s limit was \d+, \w+ spent`)
 )
 
-// advisesChange reports whether a warning has a command that does more than end a review.
+// advisesChange reports whether a warning has a command that changes a bill or credits.
 func advisesChange(warning string) bool {
-	return slices.ContainsFunc(advisedCommand.FindAllString(warning, -1), func(command string) bool { return !strings.HasSuffix(command, " --keep") })
+	return slices.ContainsFunc(advisedCommand.FindAllString(warning, -1), func(command string) bool {
+		return !strings.HasSuffix(command, " --keep") && !strings.HasSuffix(command, " --dry-run")
+	})
 }
 
 // follow runs the command of each warning. One that the oracle cannot run is a difference.
