@@ -15,7 +15,6 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/testenv"
-	"github.com/weirhq/weir/middleware"
 )
 
 func costTrailer(announced bool, between func(http.ResponseWriter)) http.HandlerFunc {
@@ -311,7 +310,6 @@ func TestAFloodPassesOnlyTheLimit(t *testing.T) {
 	node := startNode(t)
 	var served atomic.Int64
 	s := startSite(t, node, func(http.ResponseWriter, *http.Request) { served.Add(1) }, func(c *setup) {
-		c.Node = patientNode{middleware.Dial(node.Addr)}
 		c.Attributes["plan"] = "flood"
 	})
 
