@@ -60,7 +60,7 @@ func TestServeStopsSoonWhilePostgresHangs(t *testing.T) {
 			_, err := h.redis.Do(t.Context(), "FLUSHALL") // only the file has the usage now
 			require.NoError(t, err)
 			_, server = h.serve("weir")
-			h.awaitOutput("usage export --format json --server "+server, `"used": ?10,`) // the kill may have opened a gap
+			h.awaitOutput("usage export --format json --server "+server, `(?s)^\[.*"used": ?10,.*\]\s*$`)
 		})
 	}
 }
