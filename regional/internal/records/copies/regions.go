@@ -90,7 +90,7 @@ func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.
 
 // WatchReleases looks for older nodes in this region until the node's work ends. Any may have run before it.
 func (rs *Regions) WatchReleases() {
-	const pause = 2 * time.Second
+	const pause = time.Minute
 
 	rs.olderUntil.Store(new(time.Now()))
 	background.NowAndEvery(rs.work.Context(), pause, func() {
