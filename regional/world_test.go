@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -43,10 +44,29 @@ type option func(*regional.Config)
 func reportingTo(l regional.Ledger) option { return func(c *regional.Config) { c.Ledger = l } }
 
 // replaceable lets a test give a node other peers.
-type replaceable struct{ regional.Peers }
+type replaceable struct {
+	regional.Peers
+
+	// mu guards Peers against the calls that a node makes by itself as soon as it has policies.
+	mu sync.Mutex
+}
+
+func (r *replaceable) current() regional.Peers {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.Peers
+}
+
+func (r *replaceable) HasOlderNeighbour() bool { return r.current().HasOlderNeighbour() }
+
+func (r *replaceable) Holders() []string { return r.current().Holders() }
+
+func (r *replaceable) Holder(node string) outage.Holder { return r.current().Holder(node) }
 
 func setPeers(l *regional.Limiter, p regional.Peers) {
 	own, _ := l.Peers.(*replaceable)
+	own.mu.Lock()
+	defer own.mu.Unlock()
 	own.Peers = p
 }
 
@@ -66,7 +86,7 @@ func newWorldOf(t *testing.T, regions, nodes int, seed uint64, store func(testin
 		for n := range nodes {
 			name := region + string(rune('1'+n))
 			w.registries[name] = prometheus.NewRegistry()
-			c := regional.Config{Region: region, Node: name, Store: s, Peers: &replaceable{peers{w, region}}, Metrics: regional.NewMetrics(w.registries[name])}
+			c := regional.Config{Region: region, Node: name, Store: s, Peers: &replaceable{Peers: peers{w, region}}, Metrics: regional.NewMetrics(w.registries[name])}
 			for _, set := range options {
 				set(&c)
 			}
