@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
@@ -49,6 +50,10 @@ func runBusiness(t *testing.T, test func(*testing.T, *business)) {
 }
 
 func (*business) Regions() []string { return []string{"us"} }
+
+func (b *business) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, b.Regions()
+}
 
 func (b *business) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
 	return b.unreported, b.silent

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore"
@@ -128,6 +129,10 @@ func setup(tb testing.TB, store usage.Store) *fixture {
 }
 
 func (*fixture) Regions() []string { return []string{"eu", "us"} }
+
+func (f *fixture) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, f.Regions()
+}
 
 func (f *fixture) SyncQuota(_ context.Context, region string, u quota.Usage) (quota.Record, error) {
 	if region != "us" {

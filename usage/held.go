@@ -33,14 +33,10 @@ type unreported struct {
 // in between is not missed. It returns errNotYet for a while if a region does not answer.
 func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, err error) {
 	u.entry = e.completed()
-	nodes, ok := l.regions.(outage.SumReader)
-	if !ok {
-		return u, nil
-	}
 
 	var answered []string
 	account := e.Account
-	u.sums, answered = nodes.HeldSums(ctx, []string{account.Key})
+	u.sums, answered = l.regions.HeldSums(ctx, []string{account.Key})
 	if l.awaitsWriter(&e.Record, answered) {
 		return u, errNotYet
 	}
@@ -56,7 +52,7 @@ func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, er
 
 	// A charge that is applied in between would count twice.
 	if slices.ContainsFunc(u.sums, func(s outage.Sum) bool { return s.Charged > 0 }) {
-		later, _ := nodes.HeldSums(ctx, []string{account.Key})
+		later, _ := l.regions.HeldSums(ctx, []string{account.Key})
 		u.dropAppliedCharges(later)
 	}
 	return u, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/control/bill"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -34,8 +35,9 @@ const MinRetention = 5 * 24 * time.Hour
 // looseEventLife is how long an event without an entry is remembered, so that it does not fire again.
 const looseEventLife = 31 * 24 * time.Hour
 
-// Regions reaches the regions' copies of a record.
+// Regions reaches the regions' copies of a record, and the corrections that their nodes hold.
 type Regions interface {
+	outage.SumReader
 	// Regions lists the regions that have live nodes.
 	Regions() []string
 	// SyncQuota merges a record into a region's copy and returns the result.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -52,7 +53,7 @@ func TestDeliveryGoesOnAfterAPanic(t *testing.T) {
 	assert.Equal(t, []int{80}, f.thresholds(), "only the event whose delivery panicked is sent again")
 }
 
-type faultyRegion struct{}
+type faultyRegion struct{ outage.SumReader }
 
 func (faultyRegion) Regions() []string { return []string{"eu"} }
 

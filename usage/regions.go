@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -89,7 +90,7 @@ func (l *Ledger) refresh(ctx context.Context, accounts ...quota.Account) error {
 	reports := make([][]quota.Usage, len(accounts))
 	background.Parallel(accounts, func(i int, a quota.Account) {
 		if e, ok := stored[a.Key]; ok {
-			a = e.Account // an older node adopts the plan of any account that it is sent
+			a = e.Account // the copies are merged under this account, so it must have the stored plan
 		}
 		a.At = time.Time{}
 		copies, _ := l.exchange(ctx, quota.Usage{Account: a})
@@ -105,6 +106,10 @@ func (l *Ledger) refresh(ctx context.Context, accounts ...quota.Account) error {
 type noRegions struct{}
 
 func (noRegions) Regions() []string { return nil }
+
+func (noRegions) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, nil
+}
 
 func (noRegions) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
 	return quota.Record{}, quota.ErrUnavailable

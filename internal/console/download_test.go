@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -24,6 +25,10 @@ func (silentRegion) LatestCheckpoints(context.Context) (map[string]time.Time, er
 }
 
 func (silentRegion) Regions() []string { return []string{"a"} }
+
+func (silentRegion) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, nil
+}
 
 func (silentRegion) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
 	return quota.Record{}, quota.ErrUnavailable

@@ -62,7 +62,7 @@ type Stores struct {
 	Feed         *feed.Feed
 	Installation installation.Store
 	Recovery     *recovery.Review
-	// Held is nil if Config.Regions cannot ask the nodes for their held corrections.
+	// Held is nil without Config.Regions.
 	Held outage.SumReader
 
 	roster fleet.Roster
@@ -111,10 +111,9 @@ func New(c Config) *Stores {
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Retention: c.DenialRetention,
 	}
 	book := &plans.Book{Ledger: ledger, Rows: rows.Usage}
-	held, _ := c.Regions.(outage.SumReader)
 	topology := &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members}
 	return &Stores{
-		Held:         held,
+		Held:         c.Regions,
 		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Plans: book, Installation: identity, Billing: directory},
 		Ledger:       ledger,
 		Plans:        book,

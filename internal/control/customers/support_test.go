@@ -18,6 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/control/customers/postgres"
 	"github.com/weirhq/weir/internal/control/denials"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore"
@@ -109,6 +110,10 @@ type region struct {
 }
 
 func (*region) Regions() []string { return []string{"eu"} }
+
+func (r *region) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, r.Regions()
+}
 
 func (r *region) SyncQuota(_ context.Context, _ string, u quota.Usage) (quota.Record, error) {
 	r.mu.Lock()

@@ -10,7 +10,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/trace"
-	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -29,8 +28,6 @@ type Client struct {
 	lanes      map[laneID]*regionLane
 	visitLanes map[string]*visitLane // by region
 }
-
-var _ outage.SumReader = (*Client)(nil)
 
 // Alone returns the client of a node that is the only member of its cluster.
 func Alone(region, node string) *Client {

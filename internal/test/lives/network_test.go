@@ -113,6 +113,11 @@ func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quot
 	})
 }
 
+// HeldSums finds none. The tests of a site make the real calls.
+func (l link) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
+	return nil, l.cluster.regionNames()
+}
+
 func (l link) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	results, err := callRegion(ctx, l, region, func(n *regional.Limiter) ([]report.Result[quota.Record], error) {
 		sent := make([]quota.Usage, len(usage))
