@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/singleflight"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -125,21 +124,17 @@ func (s *Service) targets() []*target {
 
 // examine inspects one process and compares its version and clock with this one's.
 func (s *Service) examine(ctx context.Context, t *target) (f Findings) {
-	const finishUpgrade = "finish the upgrade or the rollback; see docs/upgrades.md"
 	sent := time.Now()
 	res, err := t.client.Inspect(ctx, &weirv1.InspectRequest{})
 	received := time.Now()
 	t.traffic = res.GetTraffic()
 	switch {
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		f.warn("version", "runs an older version of Weir, which doctor cannot check", finishUpgrade)
-		return about(t.name, f)
 	case err != nil:
 		f.fail("reachability", fmt.Sprintf("%s cannot inspect this process: %v", s.Name, err),
 			remedyFor(err, "check that it runs, that its URL is reachable, and that both use the same CA and cluster secret"))
 		return about(t.name, f)
 	case res.GetVersion() != s.Version:
-		f.warn("version", fmt.Sprintf("runs %s, but %s runs %s", res.GetVersion(), s.Name, s.Version), finishUpgrade)
+		f.warn("version", fmt.Sprintf("runs %s, but %s runs %s", res.GetVersion(), s.Name, s.Version), "finish the upgrade or the rollback; see docs/upgrades.md")
 	default:
 		f.pass("version", "runs "+s.Version)
 	}

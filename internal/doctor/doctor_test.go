@@ -66,7 +66,7 @@ func TestRedisSettings(t *testing.T) {
 	}
 }
 
-// peer is a node in another region. Without a version it predates DoctorService.
+// peer is a node in another region.
 type peer struct {
 	weirv1connect.UnimplementedDoctorServiceHandler
 	name, version string
@@ -91,9 +91,7 @@ func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	mux, w := http.NewServeMux(), httptest.NewRecorder()
 	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
-	if p.version != "" {
-		mux.Handle(weirv1connect.NewDoctorServiceHandler(p))
-	}
+	mux.Handle(weirv1connect.NewDoctorServiceHandler(p))
 	mux.ServeHTTP(w, r)
 	return w.Result(), nil
 }
@@ -108,7 +106,6 @@ func TestDiagnoseComparesProcesses(t *testing.T) {
 			"ahead":   {version: "v2", skew: 5 * time.Second},
 			"behind":  {version: "v2", skew: -5 * time.Second},
 			"newer":   {version: "v3"},
-			"old":     {},
 		}
 		var members []regional.Member
 		for name := range peers {
@@ -137,7 +134,6 @@ WARNING access \[self\] listens beyond loopback without --auth required
 WARNING certificate \[self\] .*--tls-ca is valid until 2000-01-14T00:00:00Z
 WARNING clock \[ahead behind\] the clock differs from self by 5s
 WARNING region-latency \[self\] a round trip to far takes 120.0 ms; .*
-WARNING version \[old\] runs an older version .*
 WARNING version \[newer\] runs v3, but self runs v2$`, problems(t, res.GetFindings()))
 	})
 }

@@ -1059,7 +1059,7 @@ type UsageBacklog struct {
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// Run is random for each process of the node.
 	Run string `protobuf:"bytes,6,opt,name=run,proto3" json:"run,omitempty"`
-	// Stopped says that the process has ended, and has left nothing unreported.
+	// Stopped says that the process has ended, and has left nothing unreported. Only releases up to 0.11.0 set it, also in their usage files.
 	Stopped bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Sent is when the ages were taken, in Unix microseconds: the last now_us plus the time since it arrived.
 	SentUs *int64 `protobuf:"varint,8,opt,name=sent_us,json=sentUs,proto3,oneof" json:"sent_us,omitempty"`

@@ -36,7 +36,7 @@ type Sum struct {
 	Key    string
 	Node   string
 	Region string
-	// Serial orders a node's sums, since messages overtake each other. Release 0.7.0 sends 0.
+	// Serial orders a node's sums, since messages overtake each other.
 	Serial int64
 	Total
 	// Charges is nil unless other nodes need them sooner than a copy can tell.

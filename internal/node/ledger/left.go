@@ -253,9 +253,7 @@ func (c *Client) leaveBacklog() {
 		return
 	}
 	b := c.teller.look(held.Node, c.backlog)
-	b.Saved = true
-	// The ledger knows which drops are settled. Stopped is for older coordinators, which must not miss a loss either.
-	b.Stopped = b.QueuedMs == nil && b.DroppedUntilMs == nil && len(b.GetLosses()) == 0
+	b.Saved = true // the ledger decides whether the run has stopped, since it knows which drops are settled
 	request := &weirv1.ReportUsageRequest{Backlog: b}
 	held.addTo(request)
 	c.left.mu.Lock()

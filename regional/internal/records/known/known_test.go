@@ -45,9 +45,6 @@ func TestSumsCountInTheOrderOfTheirSender(t *testing.T) {
 	sums.Hear(second)
 	sums.Hear(first)
 	assert.Zero(t, sums.Total("k"))
-
-	sums.Hear(outage.Sum{Key: "k", Node: "other", Total: outage.Total{Units: 7}})
-	assert.EqualValues(t, 7, sums.Total("k").Units, "release 0.7.0 numbers none")
 }
 
 func TestEvictionsDoNotGrowARecord(t *testing.T) {

@@ -90,7 +90,7 @@ func (s *Sums) Hear(sum outage.Sum) {
 	if last == nil && s.hasRoomFor(sum.Total) {
 		last = s.insertLocked(sum)
 	}
-	if last != nil && (sum.Serial >= last.Serial || sum.Serial == 0) {
+	if last != nil && sum.Serial >= last.Serial {
 		*last = datedSum{Sum: sum, changed: time.Now()}
 	}
 }
