@@ -12,7 +12,7 @@ import (
 // These keys are placed like markerKey, and last as long.
 const (
 	clustersKey = "rl:{weir.clusters}"
-	// Nodes of 0.8.0 warn of any other mark under rl:{weir.sources}, so that key is left to them.
+	// Redis may still hold marks of 0.8.0 under rl:{weir.sources}, so do not reuse that key.
 	sourcesKey = "rl:{weir.policies}"
 )
 

@@ -21,7 +21,7 @@ func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease ti
 	ended := make(chan struct{})
 	if node, ok := l.config.Node.(nodeapi.Renewer); ok {
 		renewing.Go(func() {
-			tick := time.Tick(cmp.Or(lease, quota.DefaultLease) / renewalsPerLease) // older nodes do not report the lease
+			tick := time.Tick(cmp.Or(lease, quota.DefaultLease) / renewalsPerLease) // a program's own Node may report no lease
 			for {
 				select {
 				case <-ended:

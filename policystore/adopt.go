@@ -83,7 +83,7 @@ func (s *Store) adopt(ctx context.Context, set quota.Set, overrides []quota.Over
 	return nil
 }
 
-// adoptMeter follows a policy whose calendar an older coordinator has changed at once.
+// adoptMeter follows a policy whose calendar an older release changed without storing a schedule.
 func (s *Store) adoptMeter(ctx context.Context, revision int64, p *quota.Policy) error {
 	defer s.Wake()
 	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {

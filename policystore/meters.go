@@ -96,7 +96,7 @@ func (s *Store) planMeters(ctx context.Context, before, after []quota.Policy, dr
 }
 
 // meterSchedule returns nil for a meter without policies or a stored schedule.
-// Policies win over the schedule, since an older coordinator changes only them.
+// Policies win over the schedule, since older releases stored a change only in them.
 func (s *Store) meterSchedule(ctx context.Context, meter string, policies []quota.Policy) (*quota.Schedule, error) {
 	stored, err := s.rows.Schedule(ctx, meter, "")
 	if err != nil || len(policies) == 0 {

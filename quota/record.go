@@ -191,7 +191,7 @@ type Usage struct {
 	Record  Record
 	// Denied reports that the quota denied a check under Account.Limit and Record.Granted.
 	Denied bool
-	// DeniedCost is the lowest cost that it denied. If it exceeded all usage, it is raised above a tentative charge too. Older nodes leave it 0.
+	// DeniedCost is the lowest cost that it denied. If it exceeded all usage, it is raised above a tentative charge too. It is 0 in the usage files of older releases.
 	DeniedCost int64
 	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
 	Handover bool

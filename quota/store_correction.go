@@ -80,7 +80,7 @@ const overflowMember = "overflow "
 // Member returns the member of the marker, from which a repeat reads Overflow.
 func (c Corrected) Member() string { return overflowMember + strconv.FormatInt(c.Overflow, 10) }
 
-// RepeatOf returns the result of a repeat whose marker has this member. Older nodes wrote random ones.
+// RepeatOf returns the result of a repeat whose marker has this member. The markers that older releases left in Redis have random ones.
 func RepeatOf(member string) Corrected {
 	text, found := strings.CutPrefix(member, overflowMember)
 	units, err := strconv.ParseInt(text, 10, 64)

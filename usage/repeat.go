@@ -89,7 +89,7 @@ func (e Entry) rearmed(before Entry, set quota.Set) Entry {
 
 // withDenial adds the denial of a report, unless corrections have overtaken it. The cheapest denial counts.
 func (e Entry) withDenial(u quota.Usage) Entry {
-	if u.DeniedCost == 0 { // an older node does not say
+	if u.DeniedCost == 0 { // as in the usage file of an older release
 		e.Denied = true
 		return e
 	}

@@ -115,7 +115,7 @@ func (e Entry) report(u quota.Usage, set quota.Set, recovering []Recovery) Entry
 	zone := e.Record.Terms.Zone
 	if p := set.Policy(e.Account.Policy); p != nil {
 		e.Unit = p.Unit
-		if zone == "" && !u.Record.Terms.Known() { // an older node does not name it
+		if zone == "" && !u.Record.Terms.Known() { // as in a record that an older release left in Redis or a usage file
 			zone = p.TimeZone
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Older nodes and coordinators describe a check only by its Account. This file turns
-// that into the terms and the included amount that newer ones keep in the record.
+// The rows and usage files of older releases describe a check only by its Account. This file
+// turns that into the terms and the included amount that a record now keeps.
 
 // impliedTerms returns a record with only what an account says beyond its record.
 // If the same plan decided the known terms, the check is taken to have matched the same quotas.

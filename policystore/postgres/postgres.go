@@ -139,7 +139,7 @@ func (b *Backend) PutOverride(ctx context.Context, o quota.Override) error {
 func notNull(key []string) []string { return append([]string{}, key...) }
 
 const (
-	// hasStanding is false for a row that an older coordinator has replaced since.
+	// hasStanding is false for a row that a release without standing overrides has replaced since.
 	hasStanding     = `(standing IS NOT NULL AND standing_position = position)`
 	overrideColumns = `SELECT policy, key, numbers, expires, author, message, position, CASE WHEN ` + hasStanding + ` THEN standing END FROM overrides `
 )

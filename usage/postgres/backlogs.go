@@ -34,7 +34,7 @@ func backlogFields(b *report.NodeBacklog) []any {
 
 func scanBacklog(row pgx.CollectableRow) (b report.NodeBacklog, err error) {
 	err = row.Scan(backlogFields(&b)...)
-	if b.Heard.After(b.Gone) { // an older coordinator has heard the run since, and has left these columns alone
+	if b.Heard.After(b.Gone) { // an older release has updated the row since, and has left these columns alone
 		b.Gone = time.Time{}
 		b.Settled = false
 		if b.Ending != report.StaleFile { // which is told by a run that has not gone

@@ -250,7 +250,7 @@ func (x *HotSpot) GetSealed() string {
 // HotSubject is the checks of one subject, whichever policies count it. Counts from a busy node are estimates.
 type HotSubject struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Subject holds NAME=VALUE for each attribute of a policy's key, or for a block. Secret values are digests. An older node sends no names.
+	// Subject holds NAME=VALUE for each attribute of a policy's key, or for a block. Secret values are digests.
 	Subject []string `protobuf:"bytes,1,rep,name=subject,proto3" json:"subject,omitempty"`
 	// Checks, admitted or denied.
 	Checks int64 `protobuf:"varint,2,opt,name=checks,proto3" json:"checks,omitempty"`

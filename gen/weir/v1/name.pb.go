@@ -235,7 +235,7 @@ type RecallResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Meanings of the identifier.
 	Meanings []*Meaning `protobuf:"bytes,1,rep,name=meanings,proto3" json:"meanings,omitempty"`
-	// Others has the answer for each of the request's others. Nodes of 0.3.0 send none.
+	// Others has the answer for each of the request's others.
 	Others        []*RecallResponse `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -96,7 +96,7 @@ type FollowRequest struct {
 	Directory *DirectoryPosition `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
 	// Has copy says that the node keeps its customers and blocks from before a restore.
 	HasCopy bool `protobuf:"varint,4,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`
-	// Trail after asks for the trail of a copy, from this time on. Older nodes keep none.
+	// Trail after asks for the trail of a copy, from this time on.
 	TrailAfter    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=trail_after,json=trailAfter,proto3" json:"trail_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -239,11 +239,11 @@ type FollowResponse struct {
 	RollCall bool `protobuf:"varint,6,opt,name=roll_call,json=rollCall,proto3" json:"roll_call,omitempty"`
 	// Position of the database, when it has changed.
 	Position *HistoryPosition `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
-	// Directory, when it was asked for and has changed. Only an older coordinator omits it from the first message.
+	// Directory, when it was asked for and has changed. A node refuses a stream whose first message lacks it.
 	Directory *DirectoryUpdate `protobuf:"bytes,8,opt,name=directory,proto3" json:"directory,omitempty"`
 	// Blocks that began or ended, as a JSON array. The first message holds all that are in force.
 	Blocks []byte `protobuf:"bytes,9,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	// Installation is the id of the database, beside policies. An older coordinator and weir dev send none.
+	// Installation is the id of the database, beside policies. weir dev sends none.
 	Installation string `protobuf:"bytes,10,opt,name=installation,proto3" json:"installation,omitempty"`
 	// Keep copy says that the database has lost changes that the node has. The node sets its customers and blocks aside first.
 	KeepCopy bool `protobuf:"varint,11,opt,name=keep_copy,json=keepCopy,proto3" json:"keep_copy,omitempty"`
@@ -515,7 +515,7 @@ type DirectoryUpdate struct {
 	Records []*DirectoryRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
 	// Position after these records.
 	Position *DirectoryPosition `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// Unabridged says that the records have their pending changes and caps, which older coordinators and nodes drop.
+	// Unabridged says that the records have their pending changes and caps, which the snapshots of older releases lack.
 	Unabridged    bool `protobuf:"varint,5,opt,name=unabridged,proto3" json:"unabridged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -101,7 +101,7 @@ func (n Nodes) choose(ctx context.Context, keepers []keeper) (best keeper, err e
 }
 
 func (n Nodes) trail(ctx context.Context, k keeper) (steps []*weirv1.TrailStep, err error) {
-	if k.head.GetTrailSteps() == 0 { // as on an older node
+	if k.head.GetTrailSteps() == 0 {
 		return nil, nil
 	}
 	stream, err := n.client(k.url).ReadTrail(ctx, &internalv1.ReadTrailRequest{})

@@ -96,7 +96,7 @@ func (b *NodeBacklog) Validate() error {
 	return nil
 }
 
-// WatchesRedis is false for an older version, whose usage a scan is trusted to find.
+// WatchesRedis is false for a run that a release before 0.5.0 stored, whose usage a scan is trusted to find.
 func (b *NodeBacklog) WatchesRedis() bool { return !b.Started.IsZero() }
 
 // Ended reports whether nothing more is expected of the run.

@@ -4,7 +4,7 @@ import "time"
 
 // EventState is what the ledger keeps of a record so that its threshold events can fire again after a correction.
 type EventState struct {
-	// DeniedBelow is the balance that ends the record's denial. It is nil without a denial, or if an older version reported or stored it.
+	// DeniedBelow is the balance that ends the record's denial. It is nil without a denial, or if an older release stored the entry or the report.
 	DeniedBelow *int64 `json:"deniedBelow,omitempty"`
 	// Fired lists the events that were sent, the latest last.
 	Fired []FiredEvent `json:"fired,omitempty"`

@@ -23,7 +23,7 @@ type customerCopy struct {
 	// unsaved holds the updates that the file lacks, unless replaced says that it lacks more.
 	unsaved  []*weirv1.DirectoryUpdate
 	replaced bool
-	// abridged and loadAbridged say that records of the table, or of the load, have passed through an older process.
+	// abridged and loadAbridged say that records of the table, or of the load, lack their pending changes and caps, as in an older release's snapshot.
 	abridged, loadAbridged bool
 }
 

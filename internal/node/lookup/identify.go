@@ -98,7 +98,7 @@ func appendAPIKeys(keys []string, attributes map[string]string) []string {
 }
 
 // hasEnded reports whether a value that names no customer is an ended key that a record still
-// lists, or a former key of r. Older coordinators send only the revoked ones.
+// lists, or a former key of r. The snapshots of older releases list only the revoked ones.
 func (c *content) hasEnded(value string, r *record) bool {
 	if _, listed := c.key(value); listed {
 		return true

@@ -41,7 +41,7 @@ const (
 // GrantServiceClient is a client for the weir.v1.GrantService service.
 type GrantServiceClient interface {
 	// WithdrawGrant removes a grant's units from its period. Repeating the call removes nothing more.
-	// It fails while an older node or coordinator runs, and once the period is final.
+	// It fails once the period is final.
 	WithdrawGrant(context.Context, *v1.WithdrawGrantRequest) (*v1.WithdrawGrantResponse, error)
 }
 
@@ -82,7 +82,7 @@ func (c *grantServiceClient) WithdrawGrant(ctx context.Context, req *v1.Withdraw
 // GrantServiceHandler is an implementation of the weir.v1.GrantService service.
 type GrantServiceHandler interface {
 	// WithdrawGrant removes a grant's units from its period. Repeating the call removes nothing more.
-	// It fails while an older node or coordinator runs, and once the period is final.
+	// It fails once the period is final.
 	WithdrawGrant(context.Context, *v1.WithdrawGrantRequest) (*v1.WithdrawGrantResponse, error)
 }
 

@@ -169,7 +169,7 @@ func lastOfEachDay(readings []quota.Reading, terms quota.Terms) []quota.Reading 
 
 // UsageOf returns a record as the ledger receives it, with its totals dated.
 func UsageOf(account quota.Account, record quota.Record) quota.Usage {
-	// Older coordinators take the plan from the account with the latest time.
+	// The ledger would take an account with a time for that of a check, and adopt its plan.
 	account.At = time.Time{}
 	u := quota.Usage{Account: account.Under(record.Terms), Record: record}
 	if total := record.Total(); total.Spent > 0 {
