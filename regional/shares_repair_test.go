@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // hundred is a customer with 100 tokens a day in three regions with even shares.
@@ -131,6 +132,25 @@ func TestTheLimitChangesWhileRedisIsDownBeforeAMove(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTokensThatWereLostInTransitCostNoMoreAfterAMove(t *testing.T) {
+	t.Parallel()
+	requireAHundred(t, func(d *hundred) {
+		d.share(1./6, 2./3, 1./6)
+		d.spend("b", 1)
+
+		// A lender hands tokens out, and its reply never arrives.
+		bucket := regional.Bucket{Policy: "p", Key: d.key(), Capacity: 100, Refill: 100. / 86400}
+		lent, err := d.any("b").Transfer(d.t.Context(), regional.Transfer{Bucket: bucket, Op: parts.Withdraw, Amount: 40})
+		require.NoError(d.t, err)
+		require.InDelta(d.t, 40, lent.Moved, 0.01)
+		d.got += 40
+
+		d.spend("a", 5)
+		time.Sleep(10 * time.Second)
+		d.share(2./3, 1./6, 1./6)
+	})
 }
 
 func TestRepairsThatFindNoRoomAreCounted(t *testing.T) {

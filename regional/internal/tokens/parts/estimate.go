@@ -157,12 +157,13 @@ func (e *Estimates) reconcile(ctx context.Context, b Bucket, place *cluster.Plac
 	}
 	defer e.reconciling.Delete(b.Key)
 	least, total, inTransit, pause := math.Inf(1), 0.0, 0.0, reconcilePause
+	var parts Replies
 	for i := range reconcileSurveys {
 		if !e.parts.work.Sleep(pause) {
 			return
 		}
 		pause = surveyPause
-		parts := e.parts.survey(ctx, b, e.parts.sharers(b))
+		parts = e.parts.survey(ctx, b, e.parts.sharers(b))
 		excess, ok := e.excess(parts)
 		// Only the estimate knows the tokens of a share that no part holds yet, and those that repairs have yet to add.
 		incomplete := place.Tracking.StoresShare && Unheld(parts.sum().Share) != 0
@@ -178,4 +179,24 @@ func (e *Estimates) reconcile(ctx context.Context, b Bucket, place *cluster.Plac
 		least = max(0, least-inTransit)
 	}
 	e.tally(ctx, b, place, quota.Tally{Kind: quota.Measured, Amount: total - least})
+
+	if place.Tracking.StoresShare {
+		e.reportLoss(b, parts, least)
+	}
+}
+
+// reportLoss treats missing tokens that every estimate still counts as a report that the other regions
+// have missed. Those tokens were lost in transit, and a move keeps the sum only if all estimates agree.
+func (e *Estimates) reportLoss(b Bucket, parts Replies, missing float64) {
+	for i := range parts {
+		excess, _ := e.excess(parts.startingWith(i))
+		missing = min(missing, excess)
+	}
+	if missing < epsilon {
+		return
+	}
+
+	for _, part := range parts[1:] {
+		e.keep(part.Region, b, missedReport{spent: missing, owed: missing * part.Share, at: time.Now()})
+	}
 }
