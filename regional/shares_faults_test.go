@@ -300,7 +300,7 @@ func (s *troubled) emptyRedis(region string) stages {
 	if s.mayBeHome(region) {
 		s.improvises(float64(s.capacity))
 		if s.policy.OnStoreFailure != quota.Closed { // the other regions thaw only what they froze for its claim
-			s.known.stranded += max(0, s.central.Left(time.Now()))
+			s.known.stranded += max(0, s.central.Left(time.Now())-s.shares[region]*float64(s.capacity))
 		}
 	}
 	s.restarts(region)
