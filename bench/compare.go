@@ -164,7 +164,9 @@ func compareFlood(t *lab.Trial, f *lab.Flags) {
 	t.Expect(len(*r.servers) == 1, "-grpc needs one address")
 	limiter := &harness.Server{GRPC: (*r.servers)[0], Process: &harness.Process{Program: harness.Program{Name: "limiter"}}}
 	before := cpuMicros(t, *pids...)
-	seen := plainFlood(envoyGateway, *connections).send(t, t.Read(envoyGateway.file), []lab.Node{{Server: limiter}}, floodTime)
+	nodes := []lab.Node{{Server: limiter}}
+	startEnvoy := func(app *countingApp) string { return envoyGateway.start(t, t.Read(envoyGateway.file), nodes, app) }
+	seen := plainFlood(envoyGateway, *connections).send(t, startEnvoy, nodes, floodTime)
 	row := t.Table("limiter", "connections|%d", "flood: sent|%d", "flood: reached the app, of 30|%d", "guesses, of 5|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f", "CPU per check (µs)|%.0f")
 	row(r.name, *connections, seen.sent, seen.passed, seen.guesses, seen.refused(), seen.honest.Took(99), (cpuMicros(t, *pids...)-before)/float64(seen.checks))
 }

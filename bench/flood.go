@@ -142,9 +142,7 @@ func playFloods(t *lab.Trial, flags *lab.Flags) {
 	}
 	for _, f := range all {
 		if selects(f.name) {
-			f.layout.Policies = f.limit.policies()
-			f.layout.Secure = true
-			t.Run(f.name, func(t *lab.Trial) { f.play(lab.Start(t, *weir, managed(f.layout)), *duration, row) })
+			f.run(t, *weir, *duration, row)
 		}
 	}
 	if selects(loginFloodName) && !*atOneAddress {
@@ -155,6 +153,13 @@ func playFloods(t *lab.Trial, flags *lab.Flags) {
 func floodTable(t *lab.Trial) lab.Table {
 	return t.Table("gateway, connections", "flood: sent|%d", "flood: reached the app|%d", "limit|%d", "guesses|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f",
 		"unbilled|%d", "scripts per check|%.3f", "node: peak RSS (MiB)|%d")
+}
+
+// run plays the flood on servers of its own.
+func (f flood) run(t *lab.Trial, weir string, duration time.Duration, row lab.Table) {
+	f.layout.Policies = f.limit.policies()
+	f.layout.Secure = true
+	t.Run(f.name, func(t *lab.Trial) { f.play(lab.Start(t, weir, managed(f.layout)), duration, row) })
 }
 
 func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
@@ -177,7 +182,7 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 		called = []lab.Node{balance(c.Trial, called)}
 	}
 	before := scripts(c)
-	r := f.send(c.Trial, f.gateway.secured(c), called, duration)
+	r := f.send(c.Trial, func(app *countingApp) string { return f.gateway.startSecured(c, called, app) }, called, duration)
 	executed := scripts(c) - before
 	peak := peakMiB(c)
 	if f.redisDead {

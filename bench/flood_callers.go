@@ -32,10 +32,10 @@ func warmUp(t *lab.Trial, gateway string) {
 }
 
 // send starts the gateway and its app, and plays the flooder, 40 honest customers and a password guesser.
-func (f flood) send(t *lab.Trial, config string, nodes []lab.Node, duration time.Duration) floodTraffic {
+func (f flood) send(t *lab.Trial, startGateway func(*countingApp) string, nodes []lab.Node, duration time.Duration) floodTraffic {
 	app := startCountingApp()
 	defer app.Close()
-	addr := f.gateway.start(t, config, nodes, app)
+	addr := startGateway(app)
 	items := func(agent, apiKey string) string {
 		return "GET /items HTTP/1.1\r\nHost: app\r\nUser-Agent: " + agent + "\r\nX-Api-Key: " + apiKey + "\r\n\r\n"
 	}

@@ -26,6 +26,9 @@ var (
 	traefikGateway = gateway{"Traefik", "deploy/gateways/traefik.yaml", 0}
 	envoyGateway   = gateway{"Envoy", "deploy/gateways/envoy.yaml", 4}
 
+	// proxyGateway has flags instead of a file.
+	proxyGateway = gateway{name: "weir proxy"}
+
 	gateways = []gateway{nginxGateway, caddyGateway, haproxyGateway, traefikGateway, envoyGateway}
 )
 
@@ -37,6 +40,24 @@ func (g gateway) secured(c *lab.Cluster) string {
 	config, err := harness.SecureGateway(c.Ctx, g.file, c.Read(g.file), c.CAFile, lab.CallerToken)
 	c.Must(err)
 	return config
+}
+
+// startSecured runs the gateway with TLS and a token, and returns its address.
+func (g gateway) startSecured(c *lab.Cluster, nodes []lab.Node, app *countingApp) string {
+	if g != proxyGateway {
+		return g.start(c.Trial, g.secured(c), nodes, app)
+	}
+	return startProxy(c, g.name, app.Listener.Addr().String(), nodes, "--tls-ca", c.CAFile, "--token", lab.CallerToken)
+}
+
+// startProxy runs weir proxy, and returns its address.
+func startProxy(c *lab.Cluster, name, app string, nodes []lab.Node, flags ...string) string {
+	for _, n := range nodes {
+		flags = append(flags, "--node", n.URL)
+	}
+	return startServer(c.Trial, name, func(addr string) []string {
+		return append([]string{c.Binary, "proxy", "--listen", addr, "--admin-listen", "127.0.0.1:0", "--app", "http://" + app}, flags...)
+	})
 }
 
 // start fills in the addresses of a configuration, runs it, and returns the gateway's address.

@@ -51,8 +51,8 @@ func compareIncludes(t *lab.Trial, flags *lab.Flags) {
 		for i, form := range []string{"whole file", "includes"} {
 			f := plainFlood(pair[i], exactConnections)
 			f.name += ", " + form
-			layout.Policies = f.limit.policies()
-			t.Run(f.name, func(t *lab.Trial) { f.play(lab.Start(t, *weir, managed(layout)), *duration, row) })
+			f.layout = layout
+			f.run(t, *weir, *duration, row)
 		}
 	}
 

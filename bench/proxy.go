@@ -36,13 +36,18 @@ type front struct {
 	own, node, ratio, p50, p99 []float64
 }
 
-// proxyCosts compares weir proxy with nginx before the same app and node, in alternating passes.
+// proxyCosts floods weir proxy, and then compares it with nginx before the same app and node, in alternating passes.
 func proxyCosts(t *lab.Trial, f *lab.Flags) {
 	weir := f.Weir()
 	duration := f.Duration("duration", 5*time.Second, "duration of each pass")
 	runs := f.Int("runs", 5, "how often each set-up is measured")
 	rate := f.Int("rate", 1000, "requests a second while the latency is measured")
 	f.Parse()
+
+	row := floodTable(t)
+	for _, connections := range []int{exactConnections, manyConnections} {
+		plainFlood(proxyGateway, connections).run(t, *weir, floodTime, row)
+	}
 
 	c := lab.Start(t, *weir, lab.Layout{Regions: 1, Nodes: 1, Policies: proxyPolicies})
 	app := startServer(t, "app", func(addr string) []string {
@@ -65,7 +70,7 @@ func proxyCosts(t *lab.Trial, f *lab.Flags) {
 		}
 	}
 
-	row := t.Table("in front of the app", "its CPU (µs)|%.0f", "the node's CPU (µs)|%.0f", "both (nginx = 1)|%.2f", "range of runs", "added p50 (ms)|%.2f", "added p99 (ms)|%.2f")
+	row = t.Table("in front of the app", "its CPU (µs)|%.0f", "the node's CPU (µs)|%.0f", "both (nginx = 1)|%.2f", "range of runs", "added p50 (ms)|%.2f", "added p99 (ms)|%.2f")
 	for _, s := range []*front{nginx, proxy} {
 		row(s.name, median(s.own), median(s.node), median(s.ratio), fmt.Sprintf("%.2f to %.2f", slices.Min(s.ratio), slices.Max(s.ratio)), median(s.p50), median(s.p99))
 	}
@@ -92,9 +97,7 @@ func startNginxFront(c *lab.Cluster, app string) *front {
 }
 
 func startProxyFront(c *lab.Cluster, name, app string) *front {
-	addr := startServer(c.Trial, name, func(addr string) []string {
-		return []string{c.Binary, "proxy", "--listen", addr, "--admin-listen", "127.0.0.1:0", "--app", "http://" + app, "--node", c.Nodes[0].URL}
-	})
+	addr := startProxy(c, name, app, c.Nodes)
 	return &front{name: name, addr: addr, pids: []int{c.Find(name).PID()}}
 }
 

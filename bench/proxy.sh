@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The CPU and latency of weir proxy beside those of nginx, and its memory with open streams.
-# Prints tables of docs/benchmarks.md; takes three minutes. Linux only, with a ulimit -n of 20,000.
+# weir proxy under a flood, its CPU and latency beside those of nginx, and its memory with open streams.
+# Prints tables of docs/benchmarks.md; takes four minutes. Linux only, with a ulimit -n of 20,000.
 #
 #	FOR=5s      the duration of each pass
 #	RUNS=5      how often each set-up is measured
@@ -10,6 +10,8 @@ export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 need nginx nginx-light
 need wrk wrk
+need openssl openssl
+need_postgres
 
 machine
 experiment proxy
