@@ -100,7 +100,7 @@ func (p *planComparison) measure(t *lab.Trial, weir string, release release, run
 }
 
 func printPlanCPU(t *lab.Trial, runs cpuRuns) {
-	t.Printf("Medians of %d runs with three limits. Each ratio is taken within a run.\n", len(runs))
+	t.Printf("\nMedians of %d runs with three limits. Each ratio is taken within a run.\n", len(runs))
 	row := t.Table("three limits", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "both (ratelimit = 1)|%.2f", "lowest run|%.2f", "highest run|%.2f")
 	printRow := func(of func(cpuRun) *meteredServer) {
 		own := runs.each(func(r cpuRun) float64 { return of(r).own() })
