@@ -55,9 +55,9 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bench/page.sh bench/speed.sh regions
 	bench/speed.sh envoy
 	bench/page.sh bench/includes.sh
-	bench/page.sh bench/proxy.sh
 	bench/page.sh bench/nodes.sh
 	bench/overload.sh
+	bench/page.sh bench/proxy.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/page.sh bench/moments.sh alone
