@@ -186,7 +186,8 @@ func (e *Estimates) reconcile(ctx context.Context, b Bucket, place *cluster.Plac
 }
 
 // reportLoss treats missing tokens that every estimate still counts as a report that the other regions
-// have missed. Those tokens were lost in transit, and a move keeps the sum only if all estimates agree.
+// have missed. Those tokens were lost in transit, or are refill that a full part has wasted.
+// A move keeps the sum only if all estimates agree.
 func (e *Estimates) reportLoss(b Bucket, parts Replies, missing float64) {
 	for i := range parts {
 		excess, _ := e.excess(parts.startingWith(i))
