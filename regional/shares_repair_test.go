@@ -153,6 +153,29 @@ func TestTokensThatWereLostInTransitCostNoMoreAfterAMove(t *testing.T) {
 	})
 }
 
+func TestARepairOutlastsAClaimThatLoses(t *testing.T) {
+	t.Parallel()
+	requireAHundred(t, func(d *hundred) {
+		d.noOverdrafts = true
+		d.setPolicy(quota.Policy{OnStoreFailure: quota.Local, Numbers: d.policy.Numbers})
+		d.setRoundTrip(250 * time.Millisecond)
+		d.change(func() { d.losesReports = true })
+
+		// Region c refuses each claim, since it has checks. Region b agrees, and is away for a moment.
+		for _, checks := range []int{30, 3} {
+			d.spend("c", 1)
+			time.Sleep(30 * time.Second)
+			d.spend("c", 1)
+			time.Sleep(30 * time.Second)
+			d.spend("a", checks)
+		}
+
+		d.share(2./3, 1./6, 1./6)
+		d.change(func() { d.losesReports = false })
+		time.Sleep(15 * time.Second)
+	})
+}
+
 func TestRepairsThatFindNoRoomAreCounted(t *testing.T) {
 	t.Parallel()
 	simtime.Test(t, func(t *testing.T) {

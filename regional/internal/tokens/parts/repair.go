@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -22,6 +23,7 @@ type repair int
 
 const (
 	// waiting is for a region that holds a share and does not answer, or holds none and is owed nothing.
+	// It is also for a bucket whose claim can still lose.
 	waiting repair = iota
 	// needless is for a region that lacks nothing, and for a bucket with a home.
 	needless
@@ -81,9 +83,9 @@ func (e *Estimates) examine(ctx context.Context, region string, b Bucket, r miss
 	there := slices.IndexFunc(all, func(part Reply) bool { return part.Region == region && appliesReports(part) })
 
 	switch {
-	case !e.parts.allParts(x.parts):
+	case slices.ContainsFunc(x.parts, func(part Reply) bool { return part.Role == home.Home }):
 		x.repair = needless
-	case all[0].Err != nil:
+	case all[0].Err != nil, !e.parts.allParts(x.parts):
 	case there >= 0:
 		behind := e.behind(all, there)
 		if behind < r.spent-epsilon && all.Failures() != nil {
