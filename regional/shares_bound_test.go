@@ -17,8 +17,10 @@ type incident struct {
 	departures, afterBurst int
 	// restarts are the regions that began again with a full part.
 	restarts []*restart
-	// carried is the tokens in lost messages, and the refunds that failed.
+	// carried is the tokens in lost messages.
 	carried float64
+	// unconfirmed is the part of the refunds that their answers lacked. It may have arrived or not.
+	unconfirmed float64
 	// stranded is the tokens in the part of a Redis that hung, and in a learned home that lost its data.
 	stranded float64
 	// improvised is what a policy that is not closed may admit without the tokens.
@@ -47,7 +49,7 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 		either += moved * i.turnover
 	}
 
-	mayLose = either + i.stranded
+	mayLose = either + i.stranded + i.unconfirmed
 	if i.homeAtRisk {
 		mayLose += i.refunded
 	}

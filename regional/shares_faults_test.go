@@ -87,11 +87,10 @@ func (s *troubled) refundSome() {
 
 	region := pick(s.r, regions...)
 	corrections, err := s.any(region).Adjust(context.Background(), regional.Adjustment{Attributes: theKey, Extra: -int64(tokens)})
-	if err != nil {
-		s.known.carried += tokens
-	}
+	s.central.Charge(time.Now(), -tokens)
+	s.known.unconfirmed += tokens
 	for _, c := range corrections {
-		s.central.Charge(time.Now(), c.Extra)
+		s.known.unconfirmed += c.Extra
 	}
 
 	s.known.turnover += tokens
@@ -529,7 +528,7 @@ func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) 
 
 		lost = math.Trunc(s.central.Left(time.Now())) // nobody can spend less than a token
 		known = s.known
-		known.carried += w.lostInTransit()
+		known.carried = w.lostInTransit()
 		log = fmt.Sprintf("%s\n%+v", strings.Join(s.log, "\n"), known)
 	})
 	return lost, known, log
