@@ -34,6 +34,7 @@ type cluster struct {
 	denied    deniedChecks
 
 	regions     atomic.Pointer[map[string]*region]
+	killed      sync.Map                    // set of the names of former regions
 	coordinator atomic.Pointer[coordinator] // nil while it is down
 	frozen      atomic.Pointer[chan struct{}]
 	calls       atomic.Int64 // spreads calls over the nodes of a region
@@ -114,6 +115,7 @@ func (c *cluster) addRegion(name string) {
 func (c *cluster) killRegion(name string) {
 	r, rest := c.region(name), maps.Clone(*c.regions.Load())
 	delete(rest, name)
+	c.killed.Store(name, true)
 	c.regions.Store(&rest)
 	for i := range r.nodes {
 		r.nodes[i].Load().killed.Store(true)

@@ -113,9 +113,12 @@ func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quot
 	})
 }
 
-// HeldSums finds none. The tests of a site make the real calls.
+// HeldSums finds none, also for a former region, so that no event waits. The tests of a site make the real calls.
 func (l link) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
-	return nil, l.cluster.regionNames()
+	for name := range l.cluster.killed.Range {
+		answered = append(answered, name.(string))
+	}
+	return nil, append(answered, l.cluster.regionNames()...)
 }
 
 func (l link) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
