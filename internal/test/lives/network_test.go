@@ -116,7 +116,8 @@ func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quot
 // HeldSums finds none, also for a former region, so that no event waits. The tests of a site make the real calls.
 func (l link) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
 	for name := range l.cluster.killed.Range {
-		answered = append(answered, name.(string))
+		region, _ := name.(string)
+		answered = append(answered, region)
 	}
 	return nil, append(answered, l.cluster.regionNames()...)
 }
