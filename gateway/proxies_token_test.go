@@ -66,6 +66,7 @@ func reloader(t *testing.T, p *harness.Process, address string) (reload func()) 
 		require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
 
 		restart()
+		require.NoError(t, p.AwaitCaddy(t.Context()))
 		return func() { runIn(t, p.Dir, "caddy reload --config Caddyfile --force") }
 	default:
 		return func() { p.Signal(syscall.SIGHUP) }

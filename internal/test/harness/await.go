@@ -3,10 +3,12 @@ package harness
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -44,6 +46,18 @@ func (p *Process) AwaitListener(ctx context.Context, addr string) error {
 			return err
 		}
 		return conn.Close()
+	})
+}
+
+// AwaitCaddy waits until the latest start of Caddy serves its whole configuration. Caddy opens its
+// listeners in a random order, so a site can answer 502 while the private server is still missing.
+func (p *Process) AwaitCaddy(ctx context.Context) error {
+	return p.Await(ctx, func(context.Context) error {
+		log, err := p.Log()
+		if err == nil && strings.Count(log, "serving initial configuration") < p.starts {
+			err = errors.New("it has not opened all its listeners")
+		}
+		return err
 	})
 }
 

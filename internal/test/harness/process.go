@@ -31,6 +31,7 @@ type Program struct {
 type Process struct {
 	Program
 	log    string
+	starts int
 	cmd    *exec.Cmd
 	exited chan struct{}
 }
@@ -61,6 +62,7 @@ func (p *Process) Start() error {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
 	p.cmd, p.exited = cmd, exited
+	p.starts++
 	return nil
 }
 

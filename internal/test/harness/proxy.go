@@ -87,14 +87,18 @@ func (g *Group) Proxy(ctx context.Context, o ProxyOptions) (addr string, err err
 	if err != nil {
 		return "", err
 	}
-	if name == "traefik.yaml" {
+
+	switch name {
+	case "traefik.yaml":
 		return addr, p.AwaitURL(ctx, "http://"+addr+"/traefik-is-ready")
-	}
-	if name == "nginx.conf" {
+	case "nginx.conf":
 		// Until it starts its workers, nginx can miss a signal. It refuses this line without a check.
 		return addr, p.AwaitAnswer(ctx, addr, "ready?\r\n")
+	case "Caddyfile":
+		return addr, p.AwaitCaddy(ctx)
+	default:
+		return addr, p.AwaitListener(ctx, addr)
 	}
-	return addr, p.AwaitListener(ctx, addr)
 }
 
 // includes returns the files that the shipped ones load, by their paths from the same folder.

@@ -148,8 +148,11 @@ func (st *stage) start(t *testing.T, withWeir bool, upstreams map[string]string)
 		require.NoError(t, st.run(t, st.site.helper, fill).AwaitListener(t.Context(), st.address(helperPort)))
 	}
 	gateway := st.run(t, commands[st.site.config()], fill)
-	if st.site.config() == traefikConfig {
+	switch st.site.config() {
+	case traefikConfig:
 		require.NoError(t, gateway.AwaitURL(t.Context(), "http://"+st.address(httpPort)+"/traefik-is-ready"))
+	case "Caddyfile":
+		require.NoError(t, gateway.AwaitCaddy(t.Context()))
 	}
 	st.awaitListeners(t, gateway)
 }
