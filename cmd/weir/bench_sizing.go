@@ -23,8 +23,8 @@ const (
 	bytesPerBucket, bytesPerRecord = 201, 376
 	// bytesPerHomeCopy is a bucket that is away from its learned home, which BenchmarkHomeMemory measures. The home is smaller.
 	bytesPerHomeCopy = 310
-	// defaultLedgerRows keeps six cores of PostgreSQL about 60 % busy, at the 140 µs that a row
-	// costs them under the highest load of bench/usage.sh.
+	// defaultLedgerRows keeps six cores of PostgreSQL about 60 % busy, at 140 µs a row:
+	// what bench/usage.sh measures, with room for slower cores.
 	defaultLedgerRows = 25_000
 	// reportTime is the most by which a report follows its usage while PostgreSQL keeps up, in seconds.
 	reportTime = 5
