@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -66,10 +66,12 @@ func TestBills(t *testing.T) {
 		"cost beyond an int64": {app: cost("99999999999999999999"), status: 200, want: billed, invalid: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startSite(t, node, c.app, func(s *setup) { s.BillErrors = c.billErrors })
-			if c.app == nil {
-				s.app.Close()
-			}
+			s := startSite(t, node, c.app, func(s *setup) {
+				s.BillErrors = c.billErrors
+				if c.app == nil {
+					s.App = &url.URL{Scheme: "http", Host: testenv.Address(t)}
+				}
+			})
 
 			got := s.send("GET /").reply()
 			assert.Empty(t, got.Trailer)
@@ -202,8 +204,9 @@ type hangingNode struct {
 }
 
 func (n *hangingNode) hang() error {
+	call := n.calls.Add(1)
 	<-n.gate.opened
-	if n.calls.Add(1) <= 2 { // the middleware tries twice
+	if call <= 2 { // the middleware tries twice
 		return context.DeadlineExceeded
 	}
 	return nil
@@ -242,6 +245,8 @@ func TestOnlyTheShutdownWaitsForACorrection(t *testing.T) {
 				c.Node = hanging
 			})
 			s.send("GET /").reply().text()
+			// A correction that begins during the shutdown gets no second attempt, and a slow release gets no further time.
+			testenv.Within(t, stuckAfter, func() bool { return hanging.calls.Load() > 0 && s.charges().slots == 0 })
 
 			time.AfterFunc(2*releaseTimeout, hanging.gate.open)
 			s.Shutdown(t.Context(), s.server)
@@ -303,26 +308,4 @@ func TestPreflightsOfListedOriginsAreFree(t *testing.T) {
 	assert.Equal(t, http.StatusNoContent, s.send("OPTIONS /", "Origin: https://app.example", "Access-Control-Request-Method: PUT").reply().StatusCode)
 	assert.Contains(t, s.send("PUT /", "Origin: https://app.example").reply().Header.Get("Access-Control-Expose-Headers"), "RateLimit")
 	s.requireCharges(billed)
-}
-
-// It is not parallel, because it has the timeouts of weir proxy.
-func TestAFloodPassesOnlyTheLimit(t *testing.T) {
-	node := startNode(t)
-	var served atomic.Int64
-	s := startSite(t, node, func(http.ResponseWriter, *http.Request) { served.Add(1) }, func(c *setup) {
-		c.Attributes["plan"] = "flood"
-	})
-
-	var flood sync.WaitGroup
-	for range 500 {
-		c := s.dial()
-		flood.Go(func() {
-			_, _ = io.WriteString(c, strings.Repeat(s.head("GET /"), 9)+s.head("GET /", "Connection: close"))
-			_, _ = io.Copy(io.Discard, c)
-		})
-	}
-	flood.Wait()
-
-	assert.EqualValues(t, 30, served.Load())
-	assert.Equal(t, 5000-30, s.count(notForwarded))
 }

@@ -89,6 +89,9 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	trace := httptrace.ContextClientTrace(r.Context())
 	passOn := trace.Got1xxResponse
 	trace.Got1xxResponse = func(status int, h textproto.MIMEHeader) error {
+		if status == http.StatusContinue {
+			return nil // net/http sends its own when the transport begins to read the upload
+		}
 		h.Del(costHeader)
 		return passOn(status, h)
 	}

@@ -63,7 +63,12 @@ type Proxy struct {
 
 	// hangUpWait is how long the app may work for a caller who has left.
 	hangUpWait time.Duration
-	inFlight   atomic.Int64
+	// discardWait is how long an early answer waits for the rest of its request's body.
+	discardWait time.Duration
+	// abortWait is how long a request that the shutdown has cut off may take to end.
+	abortWait time.Duration
+
+	inFlight atomic.Int64
 	// aborted ends when the shutdown cuts off the remaining requests.
 	aborted context.Context //nolint:containedctx // the lifetime of the proxy, not of a call
 	abort   context.CancelFunc
@@ -76,7 +81,10 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 		return nil, fmt.Errorf("--fail-closed: %w", err)
 	}
 
-	p := &Proxy{config: c, guarded: guardHeaders(c), app: newTransport(c.AppTLS), hangUpWait: 5 * time.Minute}
+	p := &Proxy{
+		config: c, guarded: guardHeaders(c), app: newTransport(c.AppTLS),
+		hangUpWait: 5 * time.Minute, discardWait: 2 * time.Second, abortWait: time.Second,
+	}
 	limiter := middleware.New(middleware.Config{
 		Node: c.Node, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
 		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
@@ -110,7 +118,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.chain.ServeHTTP(w, r)
 
 	if x.upload != nil && !x.upload.complete.Load() {
-		discardUpload(w, r, x.upload.ReadCloser)
+		p.discardUpload(w, r, x.upload.ReadCloser)
 	}
 }
 

@@ -19,12 +19,7 @@ const (
 	idleTimeout = 11 * time.Minute
 )
 
-// discardWait is how long an early answer waits for the rest of its request's body.
-const discardWait = 2 * time.Second
-
 const (
-	// abortWait is how long a request that the shutdown has cut off may take to end.
-	abortWait = time.Second
 	// releaseTimeout is that of the middleware, which finishes a slow release after its request has ended.
 	releaseTimeout = 400 * time.Millisecond
 	pollInterval   = 10 * time.Millisecond
@@ -58,13 +53,13 @@ func countPanics(next http.Handler) http.Handler {
 
 // discardUpload reads the rest of a body that a denial, or the app's early answer, has left unread.
 // Closing a connection with unread data resets it, and a gateway would then lose the answer.
-func discardUpload(w http.ResponseWriter, r *http.Request, body io.Reader) {
+func (p *Proxy) discardUpload(w http.ResponseWriter, r *http.Request, body io.Reader) {
 	awaitsAnswer := r.Header.Get("Expect") != ""
 	if r.ProtoMajor != 1 || awaitsAnswer {
 		return
 	}
 
-	if http.NewResponseController(w).SetReadDeadline(time.Now().Add(discardWait)) == nil {
+	if http.NewResponseController(w).SetReadDeadline(time.Now().Add(p.discardWait)) == nil {
 		_, _ = io.Copy(io.Discard, body) // after an error, net/http answers and closes the connection
 	}
 }
@@ -72,8 +67,7 @@ func discardUpload(w http.ResponseWriter, r *http.Request, body io.Reader) {
 // Shutdown stops the server, and lets requests and sockets finish until grace ends.
 // It returns when their slots are free and their corrections are sent.
 func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
-	_ = server.Shutdown(grace) // it does not wait for sockets
-	p.awaitRequests(grace)
+	p.drain(grace, server)
 
 	if open := p.inFlight.Load(); open > 0 {
 		slog.WarnContext(grace, "cutting off the requests that are still open; --shutdown-grace sets their time after SIGTERM", "requests", open)
@@ -82,8 +76,8 @@ func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
 	// The app's side ends first, so that a request without an answer gets its 502 and its refund.
 	for _, cut := range []func(){p.abort, func() { _ = server.Close() }} {
 		cut()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(grace), abortWait)
-		p.awaitRequests(ctx)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(grace), p.abortWait)
+		p.drain(ctx, server)
 		cancel()
 	}
 
@@ -92,7 +86,9 @@ func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
 	<-released
 }
 
-func (p *Proxy) awaitRequests(ctx context.Context) {
+// drain waits until the handlers have returned, and net/http has sent the ends of their responses.
+func (p *Proxy) drain(ctx context.Context, server *http.Server) {
+	_ = server.Shutdown(ctx) // it does not wait for sockets
 	for p.inFlight.Load() > 0 && ctx.Err() == nil {
 		background.Sleep(ctx, pollInterval)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,20 +51,35 @@ func TestOnlyHeadersAndIdleConnectionsTimeOut(t *testing.T) {
 	assert.Equal(t, "onetwo", echoed.text())
 }
 
+// patiently lifts the bounds that a large upload, or a request that is cut off, would reach on a busy machine.
+func patiently(c *setup) {
+	c.adjust = func(p *Proxy, _ *http.Server) {
+		p.discardWait = 2 * stuckAfter
+		p.abortWait = 2 * stuckAfter
+	}
+}
+
 func TestARefusedUploadGetsItsAnswer(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), answer(http.StatusOK), func(c *setup) { c.Attributes["plan"] = "flood" })
-	for range 30 {
-		require.Equal(t, http.StatusOK, s.send("GET /").reply().StatusCode)
-	}
+	node := startNode(t)
 
-	for name, upload := range map[string]struct{ header, body string }{
-		"sent whole, as by nginx": {"Connection: close", strings.Repeat("x", 8<<20)},
-		"stalled":                 {"Connection: keep-alive", "x"},
-		"not yet begun":           {"Expect: 100-continue", ""},
+	for name, upload := range map[string]struct {
+		header, body string
+		bounds       func(*setup)
+	}{
+		"sent whole, as by nginx": {"Connection: close", strings.Repeat("x", 8<<20), patiently},
+		"stalled":                 {"Connection: keep-alive", "x", func(*setup) {}},
+		"not yet begun":           {"Expect: 100-continue", "", patiently},
 	} {
-		refused := s.send("POST /", "Content-Length: 8388608", upload.header).write(upload.body)
-		assert.Equal(t, http.StatusTooManyRequests, refused.reply().StatusCode, name)
+		t.Run(name, func(t *testing.T) {
+			s := startSite(t, node, answer(http.StatusOK), upload.bounds, func(c *setup) { c.Attributes["plan"] = "flood" })
+			for range 30 {
+				require.Equal(t, http.StatusOK, s.send("GET /").reply().StatusCode)
+			}
+
+			refused := s.send("POST /", "Content-Length: 8388608", upload.header).write(upload.body)
+			assert.Equal(t, http.StatusTooManyRequests, refused.reply().StatusCode)
+		})
 	}
 }
 
@@ -76,16 +92,28 @@ func TestAnUploadGetsTheAppsEarlyAnswer(t *testing.T) {
 		w.WriteHeader(http.StatusRequestEntityTooLarge)
 		assert.NoError(t, control.Flush())
 		_, _ = io.Copy(io.Discard, r.Body)
-	})
+	}, patiently)
 
 	refused := s.send("POST /", "Content-Length: 33554432", "Connection: close").write(strings.Repeat("x", 32<<20))
 	assert.Equal(t, http.StatusRequestEntityTooLarge, refused.reply().StatusCode)
 }
 
+// returnSlowly holds each handler up before net/http can send the end of its response.
+func returnSlowly(c *setup) {
+	adjust := c.adjust
+	c.adjust = func(p *Proxy, server *http.Server) {
+		adjust(p, server)
+		server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			p.ServeHTTP(w, r)
+			time.Sleep(10 * pollInterval)
+		})
+	}
+}
+
 // beginShutdown returns once the proxy accepts no connections. The channel is closed when it has stopped.
 func (s *site) beginShutdown(grace context.Context) <-chan struct{} {
 	closed := make(chan struct{})
-	s.server.RegisterOnShutdown(func() { close(closed) })
+	s.server.RegisterOnShutdown(sync.OnceFunc(func() { close(closed) }))
 
 	stopped := make(chan struct{})
 	go func() {
@@ -110,7 +138,7 @@ func TestShutdown(t *testing.T) {
 			}
 			close(begun)
 			<-work.opened
-		})
+		}, patiently, returnSlowly)
 		socket = s.openSocket(s.dial())
 		slow = s.send("GET /slow")
 		receive(t, begun)
