@@ -5,6 +5,7 @@ package clients_test
 import (
 	"net/http"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,13 +16,14 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 // TestInteropBehavioursThroughTheProxy puts weir proxy before an app without a limiter.
 // The proxy has no stages, and cannot tell a successful login from another request.
 func TestInteropBehavioursThroughTheProxy(t *testing.T) {
 	t.Parallel()
-	weir := buildWeir(t)
+	weir := filepath.Join(guide.BuildPatient(t), "weir")
 	b := startBackend(t)
 	// The proxy's estimate has no unit, so the quota needs another way to ignore useUp.
 	policies := strings.Replace(visitorPolicies, "unit: calls", "except: { sender: test }", 1)

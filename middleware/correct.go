@@ -7,16 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"strings"
-	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/nodeapi"
 	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/internal/rpc/callinfo"
 )
-
-// correctionTimeout allows for several round trips between regions.
-const correctionTimeout = 3 * time.Second
 
 type admissionKey struct{}
 

@@ -36,9 +36,6 @@ type DialConfig struct {
 	HTTPClient *http.Client
 }
 
-// connectTimeout leaves time to try another node within one check.
-const connectTimeout = 100 * time.Millisecond
-
 // maxIdleConnections per node covers the checks in flight, and the releases and corrections beside them.
 const maxIdleConnections = 1000
 

@@ -23,11 +23,6 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// timeout of a check, which may borrow from another region, and that takes up to
-// 300 ms. With a shorter one, the node would overdraw or deny before the deadline. A stream
-// sends no deadline, so there they would time out and pass uncounted.
-const timeout = 400 * time.Millisecond
-
 // directWait is the part of its timeout that a call of Check may spend in the backlog. The rest covers a borrow.
 const directWait = timeout / 4
 
