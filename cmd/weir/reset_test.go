@@ -19,7 +19,9 @@ func TestAResetOfACustomerKeepsTheBillAndSharedLimits(t *testing.T) {
 	term.ok(0, "policy apply --replace -f "+term.file(resetPolicies))
 	term.ok(0, "customer set acme team=red")
 	term.ok(0, "customer key add acme --api-key sk_acme")
-	term.await(1, "explain --api-key sk_acme", `team +allowed`)
+	for node := 1; node <= 3; node++ { // the check, the console and the reset involve them all
+		term.await(node, "explain --api-key sk_acme", `team +allowed`)
+	}
 	term.ok(1, "check customer=acme --cost 4000")
 
 	page := term.lookUp("customer=acme")

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
 )
 
 // hangPostgres stops the server and the processes of its connections, which stay open.
@@ -53,8 +54,9 @@ func TestServeStopsSoonWhilePostgresHangs(t *testing.T) {
 			}
 
 			began := time.Now()
-			node.Stop()
-			assert.WithinRange(t, time.Now(), began.Add(c.least), began.Add(c.longest))
+			node.Signal(syscall.SIGTERM)
+			testenv.Within(t, c.longest, func() bool { return !node.Running() })
+			assert.GreaterOrEqual(t, time.Since(began), c.least)
 
 			resume()
 			_, err := h.redis.Do(t.Context(), "FLUSHALL") // only the file has the usage now

@@ -120,7 +120,10 @@ func TestServersWithOneSnapshotKeepEachOthersUsage(t *testing.T) {
 			servers := []*harness.Server{first, second}
 
 			// While the stores are down, the second starts from the snapshot of the first.
-			h.await(func(t *assert.CollectT) { assert.FileExists(t, filepath.Join(h.Dir, "snapshot.json")) })
+			h.await(func(t *assert.CollectT) {
+				saved, _ := os.ReadFile(filepath.Join(h.Dir, "snapshot.json"))
+				assert.Contains(t, string(saved), `"calls"`)
+			})
 			second.Kill()
 			require.NoError(t, os.RemoveAll(filepath.Join(h.Dir, "snapshot.json.process-2")))
 			h.redis.Kill()

@@ -126,15 +126,19 @@ func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 	s := startSecured(t, migratedDatabase(t))
 	ctx := t.Context()
 	named := wire.Features()[:strings.LastIndex(wire.Features(), ",")]
-	join := func(m regional.Member) {
+	join := func(m regional.Member) *gossip.Gossip {
 		g, err := gossip.Start(gossip.Config{Self: m, Bind: "127.0.0.1:0", Join: []string{s.seed}, Secret: clusterSecret})
 		require.NoError(t, err)
 		var running sync.WaitGroup
 		running.Go(func() { _ = g.Run(ctx) })
 		t.Cleanup(running.Wait)
+		return g
 	}
 	join(regional.Member{Name: "b/old", Region: "b", Version: "0.10.0", Features: named + ",19"})
-	join(regional.Member{Name: "c/last", Region: "c", Version: "0.11.0", Features: named + ",20"})
+	last := join(regional.Member{Name: "c/last", Region: "c", Version: "0.11.0", Features: named + ",20"})
+	await(t, func(c *assert.CollectT) { // a seed answers a join before it records the member
+		assert.Contains(c, last.View().AllNodes, "b/old")
+	})
 
 	t.Log("a running coordinator leaves it out of the cluster")
 	cluster := weirv1connect.NewStatusServiceClient(s.as(t, "viewer"), s.coordinator)

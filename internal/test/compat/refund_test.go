@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -43,6 +44,15 @@ func TestRefundsWithoutACostSurviveAnUpgrade(t *testing.T) {
 	}
 }
 
+// patientNode ignores the middleware's timeout, which a busy machine could exceed.
+type patientNode struct {
+	weirv1connect.LimiterServiceClient
+}
+
+func (n patientNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return n.LimiterServiceClient.Check(context.WithoutCancel(ctx), r)
+}
+
 // A released node does not know quotas_only. It must refuse the refund, and never refill a rate limit.
 func TestARefundOfQuotasRefillsNoRateLimit(t *testing.T) {
 	t.Parallel()
@@ -65,7 +75,7 @@ func TestARefundOfQuotasRefillsNoRateLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			attributes := customer("app", name)
 			failing := middleware.New(middleware.Config{
-				Node:     row.node.LimiterServiceClient, // in protobuf
+				Node:     patientNode{row.node.LimiterServiceClient}, // in protobuf
 				Identify: func(context.Context) map[string]string { return attributes },
 				Refund:   func(*http.Request, int) middleware.Portion { return middleware.RefundQuotas },
 			}).HTTP(http.NotFoundHandler())
