@@ -360,7 +360,7 @@ type VisitResult struct {
 	StoreDownMs int64 `protobuf:"varint,8,opt,name=store_down_ms,json=storeDownMs,proto3" json:"store_down_ms,omitempty"`
 	// Ended says that the region was the home until this visit.
 	Ended bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
-	// Frozen share is the region's share of the limit when it agreed. A region that stores no shares omits it.
+	// Frozen share is the share of the limit of a region that agrees or is away. One that stores no shares omits it.
 	FrozenShare   *float64 `protobuf:"fixed64,10,opt,name=frozen_share,json=frozenShare,proto3,oneof" json:"frozen_share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -104,7 +104,8 @@ type Reply struct {
 	// Agreed answers Propose. Frozen is the tokens that the region has set aside for the claimant.
 	Agreed bool
 	Frozen float64
-	// FrozenShare is the share that those tokens belong to. It is nil if the region stores no shares.
+	// FrozenShare is the share that those tokens belong to. An away copy names it in every reply.
+	// It is nil if the region stores no shares.
 	FrozenShare *float64
 	// StoreDown is for how long the region's store has been failing; 0 while it works.
 	StoreDown time.Duration

@@ -107,7 +107,7 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 	}
 
 	level := parts.Level{Balance: o.Balance, Reply: o.Reply, Share: place.Share, Effect: o.Effect}
-	if o.Agreed && place.Tracking.StoresShare {
+	if (o.Agreed || o.Role == home.Away) && place.Tracking.StoresShare {
 		level.FrozenShare = new(place.Share)
 	}
 	switch o.Role {

@@ -79,11 +79,15 @@ func (e *Estimates) offer(ctx context.Context, region string, b Bucket, r missed
 // refill may have made up for it, so a repair is no larger than the lack that the survey shows.
 func (e *Estimates) examine(ctx context.Context, region string, b Bucket, r missedReport) examination {
 	all := e.parts.survey(ctx, b, e.parts.sharers(b))
+	if !e.parts.allParts(all) { // nothing else may thaw a copy that has missed an end message
+		e.parts.learnedHomes.RepeatEnds(ctx, b, all)
+	}
+
 	x := examination{parts: all.answered()}
 	there := slices.IndexFunc(all, func(part Reply) bool { return part.Region == region && appliesReports(part) })
 
 	switch {
-	case slices.ContainsFunc(x.parts, func(part Reply) bool { return part.Role == home.Home }):
+	case slices.ContainsFunc(x.parts, e.showsHome):
 		x.repair = needless
 	case all[0].Err != nil, !e.parts.allParts(x.parts):
 	case there >= 0:
@@ -102,6 +106,11 @@ func (e *Estimates) examine(ctx context.Context, region string, b Bucket, r miss
 		x.tokens = min(r.owed, max(0, e.lacking(x.parts)))
 	}
 	return x
+}
+
+// showsHome reports whether a reply is a home's, or points to a retired region, which no survey asks.
+func (e *Estimates) showsHome(r Reply) bool {
+	return r.Role == home.Home || (r.Role == home.Away && e.parts.self.Retired(r.At))
 }
 
 // takeTurn reports whether this node may now repair what a region has missed of a bucket.
@@ -141,7 +150,7 @@ func turnOf(b Bucket, region string, cost float64) quota.Entry {
 
 // deliver sends a missed report, and reports whether it arrived.
 func (e *Estimates) deliver(ctx context.Context, region string, b Bucket, r missedReport, x examination) bool {
-	reply := e.parts.TransferIn(ctx, region, reportOf(b, x.tokens))
+	reply := e.parts.TransferIn(ctx, region, reportOf(b, x.tokens)).thawed()
 	if reply.Err != nil {
 		return false
 	}

@@ -68,11 +68,16 @@ func (e *Estimates) report(ctx context.Context, b Bucket, place *cluster.Placeme
 	others := e.parts.TransferAll(ctx, e.parts.Lenders(policy), reportOf(b, spent))
 	all := append(Replies{e.parts.TransferHere(ctx, Transfer{Bucket: b, Op: Read})}, others...)
 
-	// A home has all tokens whatever the shares, and its end restarts every estimate.
-	movesWithShares := place.Tracking.StoresShare || place.Shareless
-	if movesWithShares && policy.Shared() && e.parts.allParts(all.answered()) {
-		e.account(ctx, b, spent, place.Share, all)
+	// A home has all tokens whatever the shares, and its end restarts every estimate. A voter keeps its own if the claim loses.
+	thawed := make(Replies, len(all))
+	for i, r := range all {
+		thawed[i] = r.thawed()
 	}
+	movesWithShares := place.Tracking.StoresShare || place.Shareless
+	if movesWithShares && policy.Shared() && e.parts.allParts(thawed.answered()) {
+		e.account(ctx, b, spent, place.Share, thawed)
+	}
+
 	if excess, ok := e.excess(all); ok {
 		e.Check(b, place, excess)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -157,6 +158,15 @@ type Reply struct {
 	Err    error
 }
 
+// thawed returns the reply of an away copy as that of the part which it is again if the claim loses.
+func (r Reply) thawed() Reply {
+	if r.Role == home.Away && r.FrozenShare != nil {
+		r.Role = home.Part
+		r.Share = *r.FrozenShare
+	}
+	return r
+}
+
 // TransferHere is TransferIn for this region.
 func (k *Keeper) TransferHere(ctx context.Context, t Transfer) Reply {
 	return k.TransferIn(ctx, k.self.Region, t)
@@ -180,7 +190,8 @@ func (k *Keeper) TransferIn(ctx context.Context, region string, t Transfer) Repl
 // send applies a transfer in another region.
 func (k *Keeper) send(ctx context.Context, region string, t Transfer) (Level, error) {
 	policy := k.self.Policy(t.Policy)
-	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(policy), t.MinTimeout))
+	// The time in which the call waits for its batch is not the other region's.
+	ctx, cancel := context.WithTimeout(ctx, batch.Patience(ctx)+max(cluster.PeerTimeout(policy), t.MinTimeout))
 	defer cancel()
 	if k.PlaceBucket(policy, t.Bucket).Follows {
 		t.From = k.self.Region
