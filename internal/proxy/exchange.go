@@ -90,10 +90,18 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	passOn := trace.Got1xxResponse
 	trace.Got1xxResponse = func(status int, h textproto.MIMEHeader) error {
 		if status == http.StatusContinue {
-			return nil // net/http sends its own when the transport begins to read the upload
+			return nil
 		}
 		h.Del(costHeader)
 		return passOn(status, h)
+	}
+
+	// The first read of an upload makes net/http send a 100 Continue, unless one was sent. That write would race
+	// with the app's next answer. Only this hook runs before the transport begins to read.
+	trace.Got100Continue = func() {
+		if x.upload != nil && !x.upload.begun.Load() {
+			_ = passOn(http.StatusContinue, nil) // ReverseProxy returns no error
+		}
 	}
 	return x.proxy.app.RoundTrip(r)
 }
@@ -189,10 +197,11 @@ type upload struct {
 	exchange *exchange
 	trailer  http.Header
 
-	complete, broken atomic.Bool
+	begun, complete, broken atomic.Bool
 }
 
 func (u *upload) Read(p []byte) (int, error) {
+	u.begun.Store(true)
 	n, err := u.ReadCloser.Read(p)
 	switch {
 	case errors.Is(err, io.EOF):
