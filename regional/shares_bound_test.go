@@ -21,7 +21,7 @@ type incident struct {
 	carried float64
 	// unconfirmed is the part of the refunds that their answers lacked. It may have arrived or not.
 	unconfirmed float64
-	// stranded is the tokens in the part of a Redis that hung, and in a learned home that lost its data.
+	// stranded is the tokens in the part of a Redis that hung.
 	stranded float64
 	// improvised is what a policy that is not closed may admit without the tokens.
 	improvised float64
@@ -32,8 +32,10 @@ type incident struct {
 }
 
 type restart struct {
-	region       string
-	largestShare float64
+	region                      string
+	smallestShare, largestShare float64
+	// homeBalance is what a learned home there may have lost with its data.
+	homeBalance float64
 }
 
 // bound adds up the rows of "Faults during a move" in docs/design/bounds.md.
@@ -56,6 +58,7 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 
 	mayGain = either + i.improvised
 	for _, r := range i.restarts {
+		mayLose += max(0, r.homeBalance-r.smallestShare*i.capacity)
 		mayGain += r.largestShare * i.capacity
 	}
 	if i.olderValues {

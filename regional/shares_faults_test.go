@@ -124,6 +124,7 @@ func (s *troubled) edit() {
 // tell sends the shares and the list of regions to each node that hears, at a time of its own.
 func (s *troubled) tell() {
 	for _, r := range s.known.restarts {
+		r.smallestShare = min(r.smallestShare, s.shares[r.region])
 		r.largestShare = max(r.largestShare, s.shares[r.region])
 	}
 
@@ -236,8 +237,10 @@ func (s *troubled) mayBeHome(region string) bool {
 }
 
 // restarts notes that a region starts from a full part.
-func (s *troubled) restarts(region string) {
-	s.known.restarts = append(s.known.restarts, &restart{region, s.shares[region]})
+func (s *troubled) restarts(region string) *restart {
+	r := &restart{region: region, smallestShare: s.shares[region], largestShare: s.shares[region]}
+	s.known.restarts = append(s.known.restarts, r)
+	return r
 }
 
 // departs notes that a region takes its part along. If it was the home, each other starts from its old estimate.
@@ -296,13 +299,13 @@ func (s *troubled) loseRedis(region string) stages {
 }
 
 func (s *troubled) emptyRedis(region string) stages {
+	restart := s.restarts(region)
 	if s.mayBeHome(region) {
 		s.improvises(float64(s.capacity))
 		if s.policy.OnStoreFailure != quota.Closed { // the other regions thaw only what they froze for its claim
-			s.known.stranded += max(0, s.central.Left(time.Now())-s.shares[region]*float64(s.capacity))
+			restart.homeBalance = s.central.Left(time.Now())
 		}
 	}
-	s.restarts(region)
 	s.redis[region].LoseKeys()
 	return nil
 }
@@ -563,4 +566,13 @@ func TestNoScheduleOfSharesAndFaultsChangesACustomersTotal(t *testing.T) {
 			t.Logf("customers gained up to %.0f tokens, and lost up to %.0f", math.Abs(least), most)
 		})
 	}
+}
+
+// In this schedule the home loses 20 tokens with its data, and its share falls to 13 % before the next check.
+func TestAnEmptiedHomeStartsFromTheShareOfItsNextCheck(t *testing.T) {
+	t.Parallel()
+	lost, known, log := playTrouble(t, 405846467, false, "emptied Redis")
+	mayLose, _ := known.bound()
+
+	assert.LessOrEqual(t, lost, mayLose, log)
 }
