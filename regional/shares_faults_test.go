@@ -37,6 +37,8 @@ type troubled struct {
 	burst bool
 	// estimatesDiffer says that sides may each have had a home, so that their last checks can overdraw.
 	estimatesDiffer bool
+	// rejoinsAt is when heartbeats have joined the sides of a healed partition. Until then, each can still admit on its own.
+	rejoinsAt time.Time
 	// called are the regions that the customer has used. Only those can be their home.
 	called []string
 	known  incident
@@ -69,7 +71,13 @@ func (s *troubled) spendSome() {
 
 	tokens := int(pick(s.r, 0.03, 0.2, 0.5, 0.8) * s.central.Left(time.Now()))
 	atOnce := pick(s.r, 1, 6, s.capacity)
-	s.known.turnover += float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
+	hasSides := time.Now().Before(s.rejoinsAt)
+	got := float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
+
+	s.known.turnover += got
+	if hasSides {
+		s.improvises(got)
+	}
 	s.called = append(s.called, regions...)
 	if atOnce > 1 && len(regions) > 1 {
 		s.burst = true
@@ -334,6 +342,7 @@ func (s *troubled) partition(region string) stages {
 	return stages{func() {
 		s.apart = allBut(s.apart, region)
 		s.rewire()
+		s.rejoinsAt = time.Now().Add(time.Second)
 		s.hadSides()
 		if time.Since(began) > time.Minute {
 			s.restarts(region)
