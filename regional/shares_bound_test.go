@@ -10,6 +10,8 @@ type incident struct {
 	moved float64
 	// turnover is what the customer spent or got back until the last fault ended, and refunded the latter.
 	turnover, refunded float64
+	// misattributed is each spending times the share by which the regions that missed it were unequal.
+	misattributed float64
 	// unrepaired says that faults overlapped or met a refund, or that shares moved during a partition.
 	unrepaired bool
 
@@ -48,7 +50,7 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 		if i.departures > 0 {
 			moved = 1
 		}
-		either += moved * i.turnover
+		either += min(i.turnover, moved*i.turnover+i.misattributed)
 	}
 
 	mayLose = either + i.stranded + i.unconfirmed

@@ -75,6 +75,7 @@ func (s *troubled) spendSome() {
 	got := float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
 
 	s.known.turnover += got
+	s.known.misattributed += got * s.unevenness(regions)
 	if hasSides {
 		s.improvises(got)
 	}
@@ -83,6 +84,27 @@ func (s *troubled) spendSome() {
 		s.burst = true
 	}
 	time.Sleep(2 * time.Second)
+}
+
+// unevenness returns the most share that must move to make equal the regions which one sender cannot reach.
+func (s *troubled) unevenness(senders []string) (most float64) {
+	for _, sender := range senders {
+		unreached := s.names
+		if !s.losesReports && s.lose == 0 && !slices.Contains(s.apart, sender) {
+			unreached = slices.Concat(s.gone, s.apart, s.down)
+		}
+		unreached = slices.Compact(slices.Sorted(slices.Values(allBut(unreached, sender))))
+
+		var mean, excess float64
+		for _, region := range unreached {
+			mean += s.shares[region] / float64(len(unreached))
+		}
+		for _, region := range unreached {
+			excess += max(0, s.shares[region]-mean)
+		}
+		most = max(most, excess)
+	}
+	return most
 }
 
 // refundSome gives a part of the customer's spending back.
@@ -577,11 +599,23 @@ func TestNoScheduleOfSharesAndFaultsChangesACustomersTotal(t *testing.T) {
 	}
 }
 
-// In this schedule the home loses 20 tokens with its data, and its share falls to 13 % before the next check.
-func TestAnEmptiedHomeStartsFromTheShareOfItsNextCheck(t *testing.T) {
+// Each of these schedules needs a term of the bound that few others do.
+func TestRareSchedulesOfSharesAndFaults(t *testing.T) {
 	t.Parallel()
-	lost, known, log := playTrouble(t, 405846467, false, "emptied Redis")
-	mayLose, _ := known.bound()
+	for name, c := range map[string]struct {
+		seed   uint64
+		faults []string
+	}{
+		"the share of an emptied home falls before the next check": {405846467, []string{"emptied Redis"}},
+		"a customer calls both sides before they rejoin":           {379876519, []string{"partition", "lost coordinators", "deploy"}},
+		"a refund shortens the repairs of unequal regions":         {278636545, []string{"lost reports"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lost, known, log := playTrouble(t, c.seed, true, c.faults...)
+			mayLose, mayGain := known.bound()
 
-	assert.LessOrEqual(t, lost, mayLose, log)
+			assert.LessOrEqual(t, lost, mayLose, log)
+			assert.LessOrEqual(t, -lost, mayGain, log)
+		})
+	}
 }
