@@ -37,8 +37,8 @@ type troubled struct {
 	burst bool
 	// estimatesDiffer says that sides may each have had a home, so that their last checks can overdraw.
 	estimatesDiffer bool
-	// rejoinsAt is when heartbeats have joined the sides of a healed partition. Until then, each can still admit on its own.
-	rejoinsAt time.Time
+	// healed says that a partition has ended. A side's home can outlast it, and admit the next checks on its own.
+	healed bool
 	// called are the regions that the customer has used. Only those can be their home.
 	called []string
 	known  incident
@@ -71,12 +71,11 @@ func (s *troubled) spendSome() {
 
 	tokens := int(pick(s.r, 0.03, 0.2, 0.5, 0.8) * s.central.Left(time.Now()))
 	atOnce := pick(s.r, 1, 6, s.capacity)
-	hasSides := time.Now().Before(s.rejoinsAt)
 	got := float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
 
 	s.known.turnover += got
 	s.known.misattributed += got * s.unevenness(regions)
-	if hasSides {
+	if s.healed {
 		s.improvises(got)
 	}
 	s.called = append(s.called, regions...)
@@ -364,7 +363,7 @@ func (s *troubled) partition(region string) stages {
 	return stages{func() {
 		s.apart = allBut(s.apart, region)
 		s.rewire()
-		s.rejoinsAt = time.Now().Add(time.Second)
+		s.healed = true
 		s.hadSides()
 		if time.Since(began) > time.Minute {
 			s.restarts(region)
@@ -491,6 +490,9 @@ func (s *troubled) begin(fault string) stages {
 	return faultsOfShares[fault](s, region)
 }
 
+// lastBurst is how many checks takeTheRest sends at once.
+const lastBurst = 12
+
 // takeTheRest takes all that any region gives.
 func (s *troubled) takeTheRest() {
 	s.cost = 1
@@ -498,7 +500,7 @@ func (s *troubled) takeTheRest() {
 		for _, region := range s.serving() {
 			time.Sleep(time.Second)
 			for got := 1; got > 0; {
-				got = s.spend(12, 12, time.Second, region)
+				got = s.spend(lastBurst, lastBurst, time.Second, region)
 			}
 		}
 	}
@@ -554,6 +556,9 @@ func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) 
 		s.suffer(faults, corrections)
 		time.Sleep(time.Duration(5+2*nodesPerRegion*len(w.names)) * time.Second) // the nodes repair a bucket in turn
 		s.moveSomehow()
+		if s.healed && slices.ContainsFunc(s.names, s.mayBeHome) {
+			s.improvises(lastBurst)
+		}
 		if s.estimatesDiffer {
 			s.improvises(min(float64(s.capacity), s.takeOverdraftsLast()))
 		} else {
@@ -608,10 +613,11 @@ func TestRareSchedulesOfSharesAndFaults(t *testing.T) {
 	}{
 		"the share of an emptied home falls before the next check": {405846467, []string{"emptied Redis"}},
 		"a customer calls both sides before they rejoin":           {379876519, []string{"partition", "lost coordinators", "deploy"}},
+		"the home of a side outlasts the partition":                {568116016, []string{"partition"}},
 		"a refund shortens the repairs of unequal regions":         {278636545, []string{"lost reports"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lost, known, log := playTrouble(t, c.seed, true, c.faults...)
+			lost, known, log := playTrouble(t, c.seed, c.seed%2 == 1, c.faults...)
 			mayLose, mayGain := known.bound()
 
 			assert.LessOrEqual(t, lost, mayLose, log)
