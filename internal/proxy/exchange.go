@@ -10,6 +10,7 @@ import (
 	"net/http/httptrace"
 	"net/http/httputil"
 	"net/textproto"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -88,20 +89,21 @@ func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	trace := httptrace.ContextClientTrace(r.Context())
 	passOn := trace.Got1xxResponse
+	has1xx := x.in.ProtoAtLeast(1, 1)
+
 	trace.Got1xxResponse = func(status int, h textproto.MIMEHeader) error {
-		if status == http.StatusContinue {
+		if status == http.StatusContinue || !has1xx {
 			return nil
 		}
 		h.Del(costHeader)
 		return passOn(status, h)
 	}
 
-	// The first read of an upload makes net/http send a 100 Continue, unless one was sent. That write would race
-	// with the app's next answer. Only this hook runs before the transport begins to read.
-	trace.Got100Continue = func() {
-		if x.upload != nil && !x.upload.begun.Load() {
-			_ = passOn(http.StatusContinue, nil) // ReverseProxy returns no error
-		}
+	// The first read of an upload makes net/http send a 100 Continue, unless one was sent.
+	// That write would race with the app's next answer, whereas passOn holds a lock.
+	if has1xx && x.upload != nil && x.in.Header.Get("Expect") != "" {
+		x.upload.invite = sync.OnceFunc(func() { _ = passOn(http.StatusContinue, nil) }) // ReverseProxy returns no error
+		trace.Got100Continue = x.upload.invite
 	}
 	return x.proxy.app.RoundTrip(r)
 }
@@ -196,12 +198,17 @@ type upload struct {
 	io.ReadCloser
 	exchange *exchange
 	trailer  http.Header
+	// invite sends one 100 Continue. It is nil unless the caller waits for that.
+	invite func()
 
-	begun, complete, broken atomic.Bool
+	complete, broken atomic.Bool
 }
 
 func (u *upload) Read(p []byte) (int, error) {
-	u.begun.Store(true)
+	if u.invite != nil {
+		u.invite()
+	}
+
 	n, err := u.ReadCloser.Read(p)
 	switch {
 	case errors.Is(err, io.EOF):

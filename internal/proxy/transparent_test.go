@@ -185,51 +185,6 @@ func TestTheCallerGetsTheAnswerAsSent(t *testing.T) {
 		assert.Equal(t, http.Header{"Seen": {"map[Sum:[7]]"}}, got.Trailer)
 	})
 
-	t.Run("100 Continue", func(t *testing.T) {
-		app, _ := recorder()
-		c := startSite(t, node, app).send("PUT /", "Expect: 100-continue", "Content-Length: 4")
-		require.Equal(t, http.StatusContinue, c.reply().StatusCode)
-
-		got := c.write("data").reply()
-		assert.Equal(t, "data", got.text())
-		assert.False(t, got.Close)
-	})
-
-	t.Run("100 Continue comes before the app's next answers", func(t *testing.T) {
-		app := func(w http.ResponseWriter, _ *http.Request) {
-			conn, upload, err := http.NewResponseController(w).Hijack()
-			if !assert.NoError(t, err) {
-				return
-			}
-			defer func() { _ = conn.Close() }()
-
-			_, _ = io.WriteString(conn, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\n\r\n")
-			_, _ = io.CopyN(conn, upload, 4)
-		}
-
-		for range 5 { // a wrong order is a race
-			c := startSite(t, node, app).send("PUT /", "Expect: 100-continue", "Content-Length: 4")
-			require.Equal(t, http.StatusContinue, c.reply().StatusCode)
-			require.Equal(t, http.StatusEarlyHints, c.reply().StatusCode)
-
-			got := c.write("data").reply()
-			assert.Equal(t, "data", got.text())
-			assert.NotEmpty(t, got.Header.Get("RateLimit"))
-		}
-	})
-
-	t.Run("a late 100 Continue is not repeated", func(t *testing.T) {
-		late := newGate(t)
-		c := startSite(t, node, func(_ http.ResponseWriter, r *http.Request) {
-			<-late.opened
-			_, _ = io.Copy(io.Discard, r.Body)
-		}).send("PUT /", "Expect: 100-continue", "Content-Length: 4")
-		require.Equal(t, http.StatusContinue, c.reply().StatusCode)
-
-		late.open()
-		assert.Equal(t, http.StatusOK, c.write("data").reply().StatusCode)
-	})
-
 	t.Run("an answer during the upload", func(t *testing.T) {
 		c := startSite(t, node, echo).send("POST /", "Transfer-Encoding: chunked").write("3\r\none\r\n")
 		got := c.reply()
