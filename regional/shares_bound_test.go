@@ -12,8 +12,8 @@ type incident struct {
 	turnover, refunded float64
 	// misattributed is each spending times the share by which the regions that missed it were unequal.
 	misattributed float64
-	// unrepaired says that faults overlapped or met a refund, or that shares moved during a partition.
-	unrepaired bool
+	// several says that there was more than one fault, and movedApart that shares moved during a partition.
+	several, movedApart bool
 
 	// departures counts the regions that were drained or lost, and afterBurst those that went after a burst in several regions.
 	departures, afterBurst int
@@ -45,12 +45,15 @@ func (i *incident) bound() (mayLose, mayGain float64) {
 	either := i.capacity/20 + i.edited + i.carried
 	either += float64(i.departures-i.afterBurst)*(i.capacity/25+1) + float64(i.afterBurst)*i.capacity/4
 
-	if i.unrepaired {
-		moved := min(1, i.moved)
-		if i.departures > 0 {
-			moved = 1
-		}
+	moved := min(1, i.moved)
+	if i.departures > 0 {
+		moved = 1
+	}
+	switch {
+	case i.several || i.refunded > 0:
 		either += min(i.turnover, moved*i.turnover+i.misattributed)
+	case i.movedApart: // each region gets the whole report, so the errors of its attribution cancel
+		either += moved * i.turnover
 	}
 
 	mayLose = either + i.stranded + i.unconfirmed

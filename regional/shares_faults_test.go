@@ -37,8 +37,10 @@ type troubled struct {
 	burst bool
 	// estimatesDiffer says that sides may each have had a home, so that their last checks can overdraw.
 	estimatesDiffer bool
-	// healed says that a partition has ended. A side's home can outlast it, and admit the next checks on its own.
-	healed bool
+	// rejoined is when the sides of the last partition have found each other at the latest.
+	rejoined time.Time
+	// sidesMayAdmit is what is left of the capacity that each partition may admit again.
+	sidesMayAdmit float64
 	// called are the regions that the customer has used. Only those can be their home.
 	called []string
 	known  incident
@@ -71,12 +73,13 @@ func (s *troubled) spendSome() {
 
 	tokens := int(pick(s.r, 0.03, 0.2, 0.5, 0.8) * s.central.Left(time.Now()))
 	atOnce := pick(s.r, 1, 6, s.capacity)
+	divided := time.Now().Before(s.rejoined) || s.sideMayHaveHome()
 	got := float64(s.spend(tokens, atOnce, pick(s.r, time.Millisecond, 100*time.Millisecond), regions...))
 
 	s.known.turnover += got
 	s.known.misattributed += got * s.unevenness(regions)
-	if s.healed {
-		s.improvises(got)
+	if divided {
+		s.admitsAgain(got)
 	}
 	s.called = append(s.called, regions...)
 	if atOnce > 1 && len(regions) > 1 {
@@ -124,7 +127,6 @@ func (s *troubled) refundSome() {
 
 	s.known.turnover += tokens
 	s.known.refunded += tokens
-	s.known.unrepaired = true
 	s.note(fmt.Sprintf("refund of %g in %s, error %v", tokens, region, err))
 	time.Sleep(2 * time.Second)
 }
@@ -203,7 +205,7 @@ func (s *troubled) moveTo(busiest string) {
 
 		s.known.moved += min(0.05, distance)
 		if len(s.apart) > 0 {
-			s.known.unrepaired = true
+			s.known.movedApart = true
 		}
 		for _, region := range regions {
 			s.shares[region] += min(1, 0.05/distance) * (target[region] - s.shares[region])
@@ -256,8 +258,21 @@ func (s *troubled) spent() float64 { return float64(s.capacity) - s.central.Left
 // hadSides allows a side to admit again what the customer has spent so far, refunded or not.
 // It may have overdrawn, or begun a home at its estimate.
 func (s *troubled) hadSides() {
-	s.improvises(min(float64(s.capacity), s.spent()+s.known.refunded))
+	s.sidesMayAdmit += float64(s.capacity)
+	s.admitsAgain(min(float64(s.capacity), s.spent()+s.known.refunded))
 	s.estimatesDiffer = s.policy.OnStoreFailure != quota.Closed
+}
+
+// admitsAgain allows one side to admit tokens that another has admitted, up to the capacity for each partition.
+func (s *troubled) admitsAgain(tokens float64) {
+	tokens = min(tokens, s.sidesMayAdmit)
+	s.sidesMayAdmit -= tokens
+	s.improvises(tokens)
+}
+
+// sideMayHaveHome reports whether a home can have outlasted a partition. It admits its next checks on its own.
+func (s *troubled) sideMayHaveHome() bool {
+	return !s.rejoined.IsZero() && slices.ContainsFunc(s.names, s.mayBeHome)
 }
 
 // mayBeHome reports whether the bucket can have learned a home in a region.
@@ -363,7 +378,7 @@ func (s *troubled) partition(region string) stages {
 	return stages{func() {
 		s.apart = allBut(s.apart, region)
 		s.rewire()
-		s.healed = true
+		s.rejoined = time.Now().Add(30 * time.Second)
 		s.hadSides()
 		if time.Since(began) > time.Minute {
 			s.restarts(region)
@@ -552,12 +567,12 @@ func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) 
 		}
 		w.noStoredShares.Store(false)
 
-		s.known = incident{capacity: float64(s.capacity), olderValues: older, unrepaired: len(faults) > 1}
+		s.known = incident{capacity: float64(s.capacity), olderValues: older, several: len(faults) > 1}
 		s.suffer(faults, corrections)
 		time.Sleep(time.Duration(5+2*nodesPerRegion*len(w.names)) * time.Second) // the nodes repair a bucket in turn
 		s.moveSomehow()
-		if s.healed && slices.ContainsFunc(s.names, s.mayBeHome) {
-			s.improvises(lastBurst)
+		if s.sideMayHaveHome() {
+			s.admitsAgain(lastBurst)
 		}
 		if s.estimatesDiffer {
 			s.improvises(min(float64(s.capacity), s.takeOverdraftsLast()))
