@@ -62,6 +62,10 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case origin != "" && a.listed[anyOrigin]:
 		h.Set("Access-Control-Allow-Origin", anyOrigin)
 	default:
+		if !mayAssert(a.next, w) {
+			restore := sync.OnceFunc(func() { addIfMissing(h, "Vary", "Origin") }) // a ReverseProxy clears the headers after a 1xx
+			w = beforeResponse(keepBodyLimit(w, r), func(int) { restore() })
+		}
 		a.next.ServeHTTP(w, r)
 		return
 	}
@@ -88,10 +92,13 @@ func mergeCORS(h http.Header) {
 			h[name] = values[len(values)-1:]
 		}
 	}
-	for name, ours := range map[string]string{"Access-Control-Expose-Headers": exposedHeaders, "Vary": "Origin"} {
-		if !slices.Contains(h[name], ours) {
-			h.Add(name, ours)
-		}
+	addIfMissing(h, "Access-Control-Expose-Headers", exposedHeaders)
+	addIfMissing(h, "Vary", "Origin")
+}
+
+func addIfMissing(h http.Header, name, value string) {
+	if !slices.Contains(h[name], value) {
+		h.Add(name, value)
 	}
 }
 

@@ -89,6 +89,19 @@ func TestInformationalResponses(t *testing.T) {
 		}
 	})
 
+	t.Run("Vary survives for all origins", func(t *testing.T) {
+		s := startSite(t, node, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusEarlyHints)
+			w.Header().Set("Vary", "Cookie")
+		}, func(c *setup) { c.Origins = []string{"https://app.example"} })
+
+		for _, header := range []string{"Origin: https://app.example", "Origin: https://other.example", "Accept: */*"} {
+			c := s.send("GET /", header)
+			require.Equal(t, http.StatusEarlyHints, c.reply().StatusCode)
+			assert.ElementsMatch(t, []string{"Cookie", "Origin"}, c.reply().Header["Vary"], header)
+		}
+	})
+
 	t.Run("HTTP/1.0 gets no 1xx", func(t *testing.T) {
 		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusEarlyHints)
