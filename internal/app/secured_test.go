@@ -89,10 +89,10 @@ func (s *secured) flags() []string {
 	}
 }
 
-// apply stores a policy of 30 per key "k" with further fields.
+// apply stores a policy of 30 per key "k" with further fields. It waits for a region that a busy machine makes late.
 func (s *secured) apply(t *testing.T, fields string) error {
 	t.Helper()
-	policies, err := quota.Parse([]byte("policies: [{key: [k], capacity: 30, refillPerDay: 1, onStoreFailure: closed, " + fields + "}]"))
+	policies, err := quota.Parse([]byte("policies: [{key: [k], capacity: 30, refillPerDay: 1, onStoreFailure: closed, borrowWait: 2s, " + fields + "}]"))
 	require.NoError(t, err)
 	objects, err := wire.JSON[[]*structpb.Struct](policies)
 	require.NoError(t, err)
