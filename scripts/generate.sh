@@ -16,8 +16,8 @@ protoc --proto_path=proto --plugin="$tmp/protoc-gen-go" --plugin="$tmp/protoc-ge
 	proto/weir/v1/*.proto proto/weir/app/v1/*.proto proto/weir/internal/v1/*.proto
 # Only limiter nodes have a native gRPC port.
 protoc --proto_path=proto --plugin="$tmp/protoc-gen-go-grpc" \
-	--go-grpc_out="$tmp/gen" --go-grpc_opt=module=github.com/weirhq/weir/gen,require_unimplemented_servers=false \
-	proto/weir/v1/limiter.proto
+	--go-grpc_out="$tmp" --go-grpc_opt=module=github.com/weirhq/weir,require_unimplemented_servers=false \
+	proto/weir/v1/limiter.proto proto/weir/app/v1/finish.proto
 protoc --proto_path=proto --plugin="$tmp/protoc-gen-openapi" --openapi_out="$tmp/gen" proto/weir/v1/*.proto proto/weir/app/v1/*.proto
 # Which protoc wrote a file is no part of what it says.
 for folder in gen internal/gen; do
