@@ -47,6 +47,7 @@ var admitted = map[string]string{
 	"LimiterService.Release":           allowCallers,
 	"LimiterService.Top":               allowViewers,
 	"LimiterService.Reset":             allowEditors,
+	"FinishService.Finish":             allowCallers,
 	"RateLimitService.ShouldRateLimit": allowCallers,
 
 	"PolicyService.Get":             allowViewers,

@@ -36,6 +36,7 @@ def test_every_operation_matches_a_real_node(node: str, user: str) -> None:
         ("Refund", chat, 200),
         ("Renew", slot, 200),
         ("Release", slot, 200),
+        ("Finish", {"checks": [slot, chat | {"refund": "REFUND_SCOPE_ALL", "requestId": "f"}, {"cost": 1}, {}]}, 200),
         ("Reset", chat, 200),
         ("Top", {"seconds": 1}, 200),
     ]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/rpc/node"
@@ -20,6 +21,8 @@ func (n *Node) route(names weirv1connect.NameServiceHandler, client *http.Client
 	n.HandleCallers(weirv1connect.LimiterServiceCheckProcedure, serve.Unary(n.Service.Check, calls))
 	n.HandleCallers(weirv1connect.LimiterServiceCheckBatchProcedure, serve.Unary(n.Service.CheckBatch, calls))
 	n.HandleCallers(weirv1connect.LimiterServiceCheckStreamProcedure, n.Service.ShortStreams(calls, serve.Options()))
+	_, finish := appv1connect.NewFinishServiceHandler(n.Service, serve.Options())
+	n.HandleCallers(appv1connect.FinishServiceFinishProcedure, serve.Unary(n.Service.Finish, finish))
 	n.mux.Handle(weirv1connect.NewNameServiceHandler(names, serve.Options()))
 
 	serveCluster(n.mux, n.Service, n.follower)

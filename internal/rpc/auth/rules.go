@@ -53,6 +53,8 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.LimiterServiceResetProcedure:       editors,
 	envoyProcedure: callers,
 
+	appv1connect.FinishServiceFinishProcedure: callers,
+
 	weirv1connect.PolicyServiceGetProcedure:             viewers,
 	weirv1connect.PolicyServiceHistoryProcedure:         viewers,
 	weirv1connect.PolicyServiceListOverridesProcedure:   viewers,

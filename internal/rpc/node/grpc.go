@@ -6,13 +6,15 @@ import (
 	"google.golang.org/grpc"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/gen/appv1"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/rpc"
 )
 
-// RegisterGRPC adds LimiterService. It is a serve.GRPC.Register.
+// RegisterGRPC adds LimiterService and FinishService. It is a serve.GRPC.Register.
 func (n Service) RegisterGRPC(s grpc.ServiceRegistrar, lifetime func() (context.Context, context.CancelFunc)) error {
 	weirv1.RegisterLimiterServiceServer(s, native{n, lifetime})
+	appv1.RegisterFinishServiceServer(s, n)
 	return nil
 }
 

@@ -66,6 +66,7 @@ type api struct {
 var apis = []api{{
 	file: "openapi.json", title: "Weir", service: "weir.v1.LimiterService",
 	server: map[string]string{"url": "http://localhost:8081", "description": "A node's HTTP port."},
+	more:   []protoreflect.FullName{"weir.app.v1.FinishService.Finish"},
 }, {
 	file: "openapi-app.json", title: "Weir for apps", service: "weir.app.v1.AppService",
 	server: map[string]string{"url": "http://localhost:8080", "description": "A coordinator's HTTP port."},

@@ -13,6 +13,7 @@ type schema struct {
 	Type        string   `json:"type,omitempty"`
 	Format      string   `json:"format,omitempty"`
 	Pattern     string   `json:"pattern,omitempty"`
+	Enum        []string `json:"enum,omitempty"`
 	Required    []string `json:"required,omitempty"`
 	Properties  schemas  `json:"properties,omitempty"`
 	Values      *schema  `json:"additionalProperties,omitempty"`
@@ -106,10 +107,20 @@ func (all schemas) value(f *protogen.Field, d direction) (schema, error) {
 		return all.message(f.Message, d)
 	case f.Message != nil && wellKnown[f.Message.Desc.FullName()].Type != "":
 		return wellKnown[f.Message.Desc.FullName()], nil
+	case f.Enum != nil:
+		return enumOf(f.Enum), nil
 	case d == response && (kind == protoreflect.Int64Kind || kind == protoreflect.Uint64Kind):
 		return schema{Type: "string", Pattern: "^-?[0-9]+$"}, nil
 	case known:
 		return s, nil
 	}
 	return schema{}, fmt.Errorf("%s: its type has no schema; add one in internal/tools/openapi", f.Desc.FullName())
+}
+
+func enumOf(e *protogen.Enum) schema {
+	s := schema{Type: "string"}
+	for _, v := range e.Values {
+		s.Enum = append(s.Enum, string(v.Desc.Name()))
+	}
+	return s
 }

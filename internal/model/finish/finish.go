@@ -1,0 +1,99 @@
+// Package finish defines what Finish does with one check, in terms of Release, Settle and Refund.
+// A node runs this on itself. A client runs it on a node that has no Finish, so both give the same bill.
+package finish
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/quota"
+)
+
+// Node can free slots. For a check with a correction, it must also be a nodeapi.Corrector.
+type Node interface {
+	Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error)
+}
+
+// Corrects reports whether c has a true cost or a refund.
+func Corrects(c *weirv1.FinishedCheck) bool { return settles(c) || refunds(c) }
+
+func settles(c *weirv1.FinishedCheck) bool { return c.Cost != nil || len(c.GetCosts()) > 0 }
+
+func refunds(c *weirv1.FinishedCheck) bool {
+	return c.GetRefund() != weirv1.RefundScope_REFUND_SCOPE_UNSPECIFIED
+}
+
+// Apply frees the slots of a check, and then corrects it. Each step runs even if the other fails.
+// A failed release hides an invalid correction, so that the caller tries again until the slots are free.
+func Apply(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings []string, err error) {
+	var unreleased error
+	if c.GetHolder() != "" {
+		_, unreleased = node.Release(ctx, &weirv1.ReleaseRequest{Attributes: c.GetAttributes(), Holder: c.GetHolder()})
+	}
+
+	switch {
+	case Corrects(c):
+		warnings, err = correct(ctx, node, c)
+	case c.GetHolder() == "":
+		warnings = []string{"nothing was changed; send a holder, a true cost or a refund"}
+	}
+	return warnings, cmp.Or(unreleased, err)
+}
+
+func correct(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings []string, err error) {
+	corrector, ok := node.(nodeapi.Corrector)
+	if !ok {
+		return nil, fmt.Errorf("%w: the node (%T) has no Settle and Refund methods", quota.ErrInvalid, node)
+	}
+	if err := validate(c); err != nil {
+		return nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
+	}
+
+	if refunds(c) {
+		res, err := corrector.Refund(ctx, refundOf(c))
+		return res.GetWarnings(), err
+	}
+	res, err := corrector.Settle(ctx, settlementOf(c))
+	return res.GetWarnings(), err
+}
+
+func validate(c *weirv1.FinishedCheck) error {
+	_, known := weirv1.RefundScope_name[int32(c.GetRefund())]
+	switch {
+	case c.GetRequestId() == "":
+		return errors.New("request_id: is missing, so a repeat would be applied twice; send an id of this request, such as its holder")
+	case !known:
+		return fmt.Errorf("refund: %d is unknown; use REFUND_SCOPE_QUOTAS or REFUND_SCOPE_ALL", c.GetRefund())
+	case refunds(c) && settles(c):
+		return errors.New("refund: cannot be combined with cost or costs; send the refund or the true cost")
+	}
+	return nil
+}
+
+func refundOf(c *weirv1.FinishedCheck) *weirv1.RefundRequest {
+	return &weirv1.RefundRequest{
+		Attributes: c.GetAttributes(), Cost: c.Estimate, Costs: c.GetEstimates(),
+		RequestId: c.GetRequestId(), CheckedAtMs: c.GetCheckedAtMs(), Receipt: c.GetReceipt(),
+		QuotasOnly: c.GetRefund() == weirv1.RefundScope_REFUND_SCOPE_QUOTAS,
+	}
+}
+
+// settlementOf leaves out the estimates that have no true cost, so that they stay charged.
+func settlementOf(c *weirv1.FinishedCheck) *weirv1.SettleRequest {
+	s := &weirv1.SettleRequest{
+		Attributes: c.GetAttributes(), Estimates: make(map[string]int64, len(c.GetCosts())), Costs: c.GetCosts(),
+		RequestId: c.GetRequestId(), CheckedAtMs: c.GetCheckedAtMs(), Receipt: c.GetReceipt(),
+	}
+	if c.Cost != nil {
+		s.Estimate = *cmp.Or(c.Estimate, new(int64(1)))
+		s.Cost = c.GetCost()
+	}
+	for unit := range c.GetCosts() {
+		s.Estimates[unit] = c.GetEstimates()[unit]
+	}
+	return s
+}
