@@ -21,19 +21,10 @@ const revisionsWithFormerKeys = 1000
 
 // keyAdoption is how far AdoptKeys has come.
 type keyAdoption struct {
-	// supported is nil without GateKeys.
-	supported func() error
-
 	mu                 sync.Mutex
 	revision, position int64
 	history            Cursor
 }
-
-func (a *keyAdoption) ready() bool { return a.supported == nil || a.supported() == nil }
-
-// GateKeys makes the rules of package keying wait while supported returns an error. Call it before
-// the first change. It is for Weir's own use.
-func (s *Store) GateKeys(supported func() error) { s.keys.supported = supported }
 
 func (r Revision) keying() (state keying.State) {
 	_ = json.Unmarshal([]byte(r.Keying), &state) // an empty text leaves it waiting
@@ -82,18 +73,15 @@ func waits(p quota.Policy) bool { return p.Former.Waiting() }
 // if that changes nothing for an existing policy, as in a new installation.
 func (s *Store) nextRevision(ctx context.Context, newest Revision, c Change, before []quota.Policy) (Revision, error) {
 	next := Revision{Number: newest.Number + 1, Author: c.Author, Message: c.Message, Time: now(), Keying: newest.Keying}
-	if newest.Keying == "" && !slices.ContainsFunc(before, waits) && s.keys.ready() {
+	if newest.Keying == "" && !slices.ContainsFunc(before, waits) {
 		return s.startKeys(ctx, next)
 	}
 	return next, nil
 }
 
 // AdoptKeys seals the secrets in stored overrides, and starts the current keys with a revision of their own. It does
-// nothing while an older process runs, and little when nothing has changed, so call it regularly. It is for Weir's own use.
+// little when nothing has changed, so call it regularly. It is for Weir's own use.
 func (s *Store) AdoptKeys(ctx context.Context) error {
-	if !s.keys.ready() {
-		return nil
-	}
 	s.keys.mu.Lock()
 	defer s.keys.mu.Unlock()
 

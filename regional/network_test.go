@@ -137,8 +137,6 @@ func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) e
 	return nil
 }
 
-func (peers) HasOlderNeighbour() bool { return false }
-
 // Holders leaves out the other regions' nodes, which manyNodes adds.
 func (p peers) Holders() []string { return p.Nodes() }
 

@@ -57,8 +57,6 @@ func (r *replaceable) current() regional.Peers {
 	return r.Peers
 }
 
-func (r *replaceable) HasOlderNeighbour() bool { return r.current().HasOlderNeighbour() }
-
 func (r *replaceable) Holders() []string { return r.current().Holders() }
 
 func (r *replaceable) Holder(node string) outage.Holder { return r.current().Holder(node) }

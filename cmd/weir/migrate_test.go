@@ -105,7 +105,7 @@ func TestMigrateAppliesPoliciesAsPolicyApplyDoes(t *testing.T) {
 	}{
 		"a billing day":                      {current, "resetDay: 28", "warning: monthly: the current calendar runs until", false},
 		"a unit":                             {current, "unit: cents", `to which "cents" cannot be added`, true},
-		"a billing day beside an older node": {older, "resetDay: 28", "node n1 (version 0.2.0) is older than 0.11.0", true},
+		"a billing day beside an older node": {older, "resetDay: 28", "node n1 (version 0.2.0) is older than 0.12.0", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			applied, migrated, policy := useUpQuota(t, c.node), useUpQuota(t, c.node), monthlyQuota+", "+c.change

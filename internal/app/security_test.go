@@ -122,7 +122,7 @@ func TestCertificatesAndSecretsRotateWithoutARestart(t *testing.T) {
 
 func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 	t.Parallel()
-	const remedy = "is older than 0.11.0, and needs a newer version of Weir; upgrade every node and coordinator to 0.11.0 first, or stop them all"
+	const remedy = "is older than 0.12.0, and needs a newer version of Weir; upgrade every node and coordinator to 0.12.0 first, or stop them all"
 	s := startSecured(t, migratedDatabase(t))
 	ctx := t.Context()
 	named := wire.Features()[:strings.LastIndex(wire.Features(), ",")]
@@ -134,8 +134,8 @@ func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 		t.Cleanup(running.Wait)
 		return g
 	}
-	join(regional.Member{Name: "b/old", Region: "b", Version: "0.10.0", Features: named + ",19"})
-	last := join(regional.Member{Name: "c/last", Region: "c", Version: "0.11.0", Features: named + ",20"})
+	join(regional.Member{Name: "b/old", Region: "b", Version: "0.11.0", Features: named + ",20"})
+	last := join(regional.Member{Name: "c/last", Region: "c", Version: "0.12.0", Features: named + ",22"})
 	await(t, func(c *assert.CollectT) { // a seed answers a join before it records the member
 		assert.Contains(c, last.View().AllNodes, "b/old")
 	})
@@ -146,12 +146,12 @@ func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 		r, err := cluster.Status(ctx, &weirv1.StatusRequest{})
 		require.NoError(c, err)
 		require.Len(c, r.GetNodes(), 1)
-		assert.Equal(c, "0.11.0", r.GetNodes()[0].GetVersion())
+		assert.Equal(c, "0.12.0", r.GetNodes()[0].GetVersion())
 	})
 
 	t.Log("and sends it no policies")
 	following, call := connect.NewClientContext(ctx)
-	call.RequestHeader().Set("Weir-Features", named+",19")
+	call.RequestHeader().Set("Weir-Features", named+",20")
 	stream, err := weirv1connect.NewCoordinatorServiceClient(s.client(t, clusterSecret), s.coordinator).Follow(following, &weirv1.FollowRequest{Region: "b"})
 	require.NoError(t, err)
 	defer func() { _ = stream.Close() }()

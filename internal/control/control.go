@@ -26,7 +26,6 @@ import (
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
 	"github.com/weirhq/weir/internal/model/outage"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
@@ -97,7 +96,6 @@ func New(c Config) *Stores {
 		ledger.Bills().UseTopUps(rows.TopUps)
 	}
 	store.ProtectUsage(protectedUsage{ledger, directory})
-	store.GateKeys(func() error { return members.Require(wire.FeatureKeyDefaults) })
 	store.UseCalendars(directory.Schedule)
 
 	listed := naming.Directory{Reader: directory}

@@ -1,7 +1,7 @@
 package postgres_test
 
 import (
-	"errors"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -20,20 +20,17 @@ import (
 const rawKey = "sk_live_s3cret"
 
 // keyedStore has a policy by API key and one by address, from before the current keys.
-type keyedStore struct {
-	*policystore.Store
-	older error
-}
+type keyedStore struct{ *policystore.Store }
 
 func newKeyedStore(t *testing.T, rows policystore.Backend) *keyedStore {
 	t.Helper()
-	s := &keyedStore{Store: policystore.New(rows), older: errors.New("an older node runs")}
-	s.GateKeys(func() error { return s.older })
-	s.apply(t, "id: api, key: apiKey", "id: address, key: ip")
-	return s
+	policies, err := json.Marshal(rateLimits(t, "id: address, key: ip", "id: api, key: apiKey"))
+	require.NoError(t, err)
+	require.NoError(t, rows.AddRevision(t.Context(), policystore.Revision{Number: 1, Time: time.Now()}, policies))
+	return &keyedStore{policystore.New(rows)}
 }
 
-func (s *keyedStore) apply(t *testing.T, policies ...string) {
+func rateLimits(t *testing.T, policies ...string) []quota.Policy {
 	t.Helper()
 	var text strings.Builder
 	for _, fields := range policies {
@@ -41,7 +38,12 @@ func (s *keyedStore) apply(t *testing.T, policies ...string) {
 	}
 	parsed, err := quota.ParseFiles([]quota.File{{Text: text.String()}})
 	require.NoError(t, err)
-	_, err = s.Apply(t.Context(), policystore.Change{Policies: parsed})
+	return parsed
+}
+
+func (s *keyedStore) apply(t *testing.T, policies ...string) {
+	t.Helper()
+	_, err := s.Apply(t.Context(), policystore.Change{Policies: rateLimits(t, policies...)})
 	require.NoError(t, err)
 }
 
@@ -67,7 +69,7 @@ func (s *keyedStore) find(t *testing.T, q policystore.OverrideQuery) []quota.Ove
 	return found
 }
 
-func TestKeysChangeOnceAllMembersHaveThem(t *testing.T) {
+func TestKeysOfAnEarlierReleaseAreAdoptedOnce(t *testing.T) {
 	pool := open(t)
 	s := newKeyedStore(t, postgres.New(pool))
 	s.set(t, "api", 7, time.Time{})
@@ -81,11 +83,9 @@ func TestKeysChangeOnceAllMembersHaveThem(t *testing.T) {
 		return s.limit(t, "address", "ip", "2001:db8::1").Key == s.limit(t, "address", "ip", "2001:db8::2").Key
 	}
 
-	require.NoError(t, s.AdoptKeys(t.Context()))
-	assert.True(t, storesSecret(), "0.11.0 finds an override by its value")
+	assert.True(t, storesSecret())
 	assert.False(t, sharesNetwork())
 
-	s.older = nil
 	for range 2 {
 		require.NoError(t, s.AdoptKeys(t.Context()))
 	}
@@ -109,7 +109,6 @@ func TestASealedOverrideAnswersToItsValueAndDigest(t *testing.T) {
 	for name, rows := range map[string]policystore.Backend{"memory": memory.New(), "postgres": postgres.New(open(t))} {
 		t.Run(name, func(t *testing.T) {
 			s := newKeyedStore(t, rows)
-			s.older = nil
 			require.NoError(t, s.AdoptKeys(t.Context()))
 			s.apply(t, "id: licence, key: license_key")
 			s.set(t, "licence", 7, time.Time{})
@@ -145,7 +144,6 @@ func TestNoOverrideOfAnEarlierReleaseKeepsItsSecret(t *testing.T) {
 	_, err := s.Apply(t.Context(), policystore.Change{Delete: []string{"api"}})
 	require.NoError(t, err)
 
-	s.older = nil
 	require.NoError(t, s.AdoptKeys(t.Context()))
 	var stored string
 	require.NoError(t, pool.QueryRow(t.Context(), `SELECT string_agg(o::text, ' ') FROM overrides o`).Scan(&stored))
@@ -183,7 +181,6 @@ func TestAQuotaThatIsDeletedDuringTheUpgradeKeepsItsBalances(t *testing.T) {
 			networks := key("networks", "2001:db8::1")
 			change(policystore.Change{Delete: append(deleted, "networks")})
 
-			s.older = nil
 			require.NoError(t, s.AdoptKeys(t.Context()))
 			change(policystore.Change{Policies: slices.Concat(policies("credits", ""), policies("networks", ""), policies("new", ""))})
 

@@ -1,7 +1,7 @@
 package plans_test
 
 import (
-	"errors"
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -20,17 +20,21 @@ import (
 func beforeNewKeys(t *testing.T, test func(t *testing.T, c *company, upgrade func())) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
-		stores := control.New(control.Config{Rows: control.InMemory()})
+		rows := control.InMemory()
+		free, err := quota.Parse([]byte(
+			"- { id: free, match: { plan: free }, key: license_key, algorithm: quota, meter: calls, limit: 1000/month, onStoreFailure: local }"))
+		require.NoError(t, err)
+		stored, err := json.Marshal(free)
+		require.NoError(t, err)
+		require.NoError(t, rows.Policies.AddRevision(t.Context(), policystore.Revision{Number: 1, Time: time.Now()}, stored))
+
+		stores := control.New(control.Config{Rows: rows})
 		c := &company{Stores: stores, t: t, key: "license_key", period: "month", redis: map[string]quota.Record{}}
-		older := errors.New("an older node runs")
-		c.Policies.Store.GateKeys(func() error { return older })
 		c.closeAfter(0)
-		c.apply("free", 1000)
 		c.apply("payg", 1000)
 		time.Sleep(day)
 
 		test(t, c, func() {
-			older = nil
 			time.Sleep(time.Minute)
 			require.NoError(t, c.Policies.Store.AdoptKeys(t.Context()))
 			time.Sleep(time.Minute)

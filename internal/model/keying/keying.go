@@ -1,8 +1,8 @@
 // Package keying says where keys are still built as releases up to 0.11.0 built them.
 //
 // Later releases count all spellings of a route or an address together, and hide credentials in the names of
-// usage rows. Nodes that disagreed on that would give a customer two limits, so an installation waits until all
-// its members have the rules. A quota then waits until its period ends, since its usage is stored under its keys.
+// usage rows. An installation from such a release waits until a coordinator has recorded which quotas it has.
+// Each of those then waits until its period ends, since its usage is stored under its keys.
 package keying
 
 import "time"

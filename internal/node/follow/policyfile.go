@@ -10,11 +10,8 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/files"
 	"github.com/weirhq/weir/internal/base/logs"
-	"github.com/weirhq/weir/internal/model/keying"
 	"github.com/weirhq/weir/internal/model/reach"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional"
 )
 
 // readPolicies puts the file's policies into force.
@@ -24,9 +21,6 @@ func (f *Follower) readPolicies() error {
 		return fmt.Errorf("--policies: %w", err)
 	}
 	if slices.Equal(read, f.files) {
-		if set := f.Limiter.Index().Set(); set.Keying.Waiting() != f.besideOlderKeys() {
-			f.setFilePolicies(set)
-		}
 		return nil
 	}
 	policies, err := quota.ParseFiles(read)
@@ -46,24 +40,8 @@ func (f *Follower) readPolicies() error {
 	}
 	f.files = read
 	f.revision++
-	f.setFilePolicies(quota.Set{Revision: f.revision, Policies: policies})
+	f.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}.Standalone(), nil))
 	return nil
-}
-
-func (f *Follower) setFilePolicies(set quota.Set) {
-	if f.besideOlderKeys() {
-		set = set.WithKeying(keying.State{})
-	} else {
-		set = set.Standalone()
-	}
-	f.Limiter.SetPolicies(quota.NewIndex(set, nil))
-}
-
-// besideOlderKeys reports whether another live node builds keys as earlier releases did.
-func (f *Follower) besideOlderKeys() bool {
-	return slices.ContainsFunc(f.View().Members, func(m regional.Member) bool {
-		return m.Name != f.Name && !wire.Supports(m.Features, wire.FeatureKeyDefaults)
-	})
 }
 
 // keepUnits refuses policies that would add another unit to a meter's usage.

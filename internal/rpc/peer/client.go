@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -59,14 +58,6 @@ func (p *Client) Regions() []string { return p.view().Regions }
 
 // Nodes of this region.
 func (p *Client) Nodes() []string { return p.view().Nodes[p.region] }
-
-// HasOlderNeighbour reports whether a node of this region lacks wire.FeatureEarlyRoutine.
-func (p *Client) HasOlderNeighbour() bool {
-	return slices.ContainsFunc(p.view().Members, func(m regional.Member) bool {
-		// The comparison spares a check the parsing.
-		return m.Region == p.region && m.Features != wire.Features() && !wire.Supports(m.Features, wire.FeatureEarlyRoutine)
-	})
-}
 
 // Holders lists the nodes of all regions. The caller must not change the list.
 func (p *Client) Holders() []string { return p.view().AllNodes }

@@ -16,17 +16,11 @@ import (
 // featuresHeader tells a coordinator which policy features a following node supports.
 const featuresHeader = "Weir-Features"
 
-// FeatureKeyDefaults is the support for package keying, for sealed keys of overrides, and for ipv6Prefix: 128.
-const FeatureKeyDefaults = "keyDefaults"
-
-// FeatureEarlyRoutine says that a node treats small usage as routine before the ledger has answered a record's first report.
-const FeatureEarlyRoutine = "earlyRoutine"
-
 // oldestFeature is the last feature of the oldest release that may share a cluster with this one.
 // Every peer therefore has all earlier ones.
 const (
-	oldestFeature = "addressSlots"
-	oldestRelease = "0.11.0"
+	oldestFeature = "earlyRoutine"
+	oldestRelease = "0.12.0"
 )
 
 // namedFeatures are announced by name, because released processes look for these names. The list must not
@@ -39,7 +33,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 var numberedFeatures = []string{
 	"homes", "managers", "routine", "receipts", "overdraft", "fills", "lives", "subscriptions", "wholeLimits",
 	"denialHistory", "ipPrefix", "denial", "lockFor", "wholeSlots", "holders", "leasedQuota",
-	"storedShares", "meterCalendars", "resetDate", "addressSlots", FeatureKeyDefaults, FeatureEarlyRoutine,
+	"storedShares", "meterCalendars", "resetDate", "addressSlots", "keyDefaults", "earlyRoutine",
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

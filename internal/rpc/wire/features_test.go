@@ -12,16 +12,17 @@ import (
 )
 
 func TestPeersOfTheLastReleaseAreTheOldest(t *testing.T) {
-	const lastRelease = namedFeatures + ",20"
+	const lastRelease = namedFeatures + ",22"
 	assert.NoError(t, CheckAge(Features()))
 	assert.NoError(t, CheckAge(lastRelease))
-	for _, announced := range []string{"", namedFeatures, namedFeatures + ",19"} {
+	for _, announced := range []string{"", namedFeatures, namedFeatures + ",21"} {
 		assert.ErrorIs(t, CheckAge(announced), ErrOutdated, announced)
 	}
 
 	policies, err := quota.Parse([]byte("- { id: p, key: ip, ipv6Prefix: 128, limit: 1/s, onStoreFailure: open }"))
 	require.NoError(t, err)
-	assert.Equal(t, []string{FeatureKeyDefaults}, MissingFeatures(&policies[0], lastRelease))
+	assert.Equal(t, []string{"keyDefaults"}, MissingFeatures(&policies[0], namedFeatures+",20"))
+	assert.Empty(t, MissingFeatures(&policies[0], lastRelease))
 }
 
 func TestNewFeaturesAreAnnouncedAsOneNumber(t *testing.T) {

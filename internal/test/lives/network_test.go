@@ -76,8 +76,6 @@ func (l link) Nodes() (names []string) {
 	return names
 }
 
-func (link) HasOlderNeighbour() bool { return false }
-
 func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	return roundTrip(ctx, l, func() ([]quota.Record, error) {
 		c := l.cluster.coordinator.Load()

@@ -229,35 +229,26 @@ func TestANodeThatStopsWithUnfinishedJobsHoldsTheExportBack(t *testing.T) {
 // Release 0.11.0 can stop with a sync that it has not finished, and tell nobody. The record then looks queued.
 func TestChargesDoNotRelyOnAnOlderNodeThatHasLeft(t *testing.T) {
 	t.Parallel()
-	for name, joinsLater := range map[string]bool{"its neighbour": false, "its successor": true} {
-		t.Run(name, func(t *testing.T) {
-			onSite(t, layout{regions: 2, nodes: 2, lasting: true}, func(s *site) {
-				l := &laggingLife{site: s}
-				old := l.in("us")[0]
-				next := l.in("us")[1]
-				old.older = true
-				l.gossip()
-				time.Sleep(time.Until(nextHour()))
+	onSite(t, layout{regions: 2, nodes: 2, lasting: true}, func(s *site) {
+		l := &laggingLife{site: s}
+		old := l.in("us")[0]
+		time.Sleep(time.Until(nextHour()))
 
-				l.setScansFail(true)
-				l.usageTakes.Store(int64(25 * time.Second))
-				l.check(old, "hourly", 0, 1)
-				time.Sleep(2 * time.Second)
-				l.stop(old)
-				l.chargeWithoutJob("us", 0)
+		l.setScansFail(true)
+		l.usageTakes.Store(int64(25 * time.Second))
+		l.check(old, "hourly", 0, 1)
+		time.Sleep(2 * time.Second)
+		l.stop(old)
+		l.chargeWithoutJob("us", 0)
 
-				l.usageTakes.Store(0)
-				l.start("us", old.Node)
-				if joinsLater {
-					next = l.in("us")[1]
-				}
-				time.Sleep(2 * time.Minute)
-				l.check(next, "hourly", 0, 1)
-				time.Sleep(10 * time.Second) // its report has the earlier charge too, which 0.11.0 would have handed on
-				l.audit(time.Now())
-			})
-		})
-	}
+		l.usageTakes.Store(0)
+		l.start("us", old.Node)
+		successor := l.in("us")[1]
+		time.Sleep(2 * time.Minute)
+		l.check(successor, "hourly", 0, 1)
+		time.Sleep(10 * time.Second) // its report has the earlier charge too, which 0.11.0 would have handed on
+		l.audit(time.Now())
+	})
 }
 
 // chargeWithoutJob leaves a charge in Redis that no node has queued.

@@ -106,8 +106,6 @@ type pod struct {
 	node
 	listener   listener
 	stopClaims func()
-	// older has gossip show it as a node of release 0.11.0.
-	older bool
 }
 
 func onSite(t *testing.T, l layout, play func(*site)) {
@@ -187,11 +185,7 @@ func (l siteLedger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageReques
 func (s *site) gossip() {
 	var members []regional.Member
 	for _, p := range s.pods {
-		m := regional.Member{Name: p.Node, Region: p.Region, URL: "http://" + p.Node, Features: wire.Features()}
-		if p.older {
-			m.Features = ""
-		}
-		members = append(members, m)
+		members = append(members, regional.Member{Name: p.Node, Region: p.Region, URL: "http://" + p.Node, Features: wire.Features()})
 	}
 	s.view.Store(regional.NewView(members))
 }

@@ -125,7 +125,6 @@ func New(c Config) *Keeper {
 func (k *Keeper) Start() {
 	k.started.Do(func() {
 		k.work.Go(k.Scanner.Run)
-		k.work.Go(k.Copies.Regions.WatchReleases)
 		if ledger := k.Copies.Ledger; ledger.Exists() {
 			k.work.Go(func() { ledger.KeepHeld(k.work.Context(), k.Known.Held.Unreported) })
 		}

@@ -29,8 +29,6 @@ type Peers interface {
 	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
 	// SyncQuotas sends a request of its own, and returns a result for each record.
 	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
-	// HasOlderNeighbour reports whether a live node of this region runs release 0.11.0.
-	HasOlderNeighbour() bool
 }
 
 // LedgerClient reaches the durable copies.

@@ -27,14 +27,13 @@ type Regions struct {
 	work    *background.Group
 	metrics *observe.Metrics
 	peers   Peers
+	started time.Time
 
 	list atomic.Pointer[regionList]
-	// olderUntil is the time up to which this region may have had a node of release 0.11.0; nil before WatchReleases.
-	olderUntil atomic.Pointer[time.Time]
 }
 
 func newRegions(c *Config) *Regions {
-	rs := &Regions{self: c.Self, work: c.Work, metrics: c.Metrics, peers: c.Peers}
+	rs := &Regions{self: c.Self, work: c.Work, metrics: c.Metrics, peers: c.Peers, started: time.Now()}
 	rs.list.Store(&regionList{})
 	return rs
 }
@@ -88,23 +87,9 @@ func (rs *Regions) IsAwaited(region string) bool {
 // Partitioned reports whether a region that counts is known not to answer.
 func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.IsAwaited) }
 
-// WatchReleases looks for older nodes in this region until the node's work ends. Any may have run before it.
-func (rs *Regions) WatchReleases() {
-	const pause = time.Minute
-
-	rs.olderUntil.Store(new(time.Now()))
-	background.NowAndEvery(rs.work.Context(), pause, func() {
-		if rs.peers.HasOlderNeighbour() {
-			rs.olderUntil.Store(new(time.Now().Add(2 * pause)))
-		}
-	})
-}
-
 // MayHaveHadOlderNode reports whether a node of release 0.11.0 may have run in this region since a time.
-func (rs *Regions) MayHaveHadOlderNode(since time.Time) bool {
-	until := rs.olderUntil.Load()
-	return until == nil || until.After(since) || rs.peers.HasOlderNeighbour()
-}
+// None runs beside this node, but any may have run before it.
+func (rs *Regions) MayHaveHadOlderNode(since time.Time) bool { return rs.started.After(since) }
 
 // SyncTime estimates how long a decision waits for its sync.
 func (rs *Regions) SyncTime() (slowest time.Duration) {
