@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -78,7 +79,7 @@ func TestASlotMigratesOverIPv6(t *testing.T) {
 			}}
 			w := cluster.watch(t, scriptedPrimary)
 			assert.True(t, take(t, w.Store, refilling).OK)
-			assert.NoError(t, w.ScanRecords(t.Context(), func(quota.Copy) {}))
+			assert.NoError(t, w.ScanRecords(t.Context(), report.AtOnce, func(quota.Copy) {}))
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -99,9 +100,9 @@ func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
 		accounts[i].Key = fmt.Sprint(tags[i%2], "record", i)
 	}
 	reports := s.Extras().Reports
-	require.NoError(t, reports.Read(t.Context(), accounts)[0].Err)
+	require.NoError(t, reports.Read(t.Context(), report.AtOnce, accounts)[0].Err)
 	c.Pause(t, 1)
-	results := reports.Read(t.Context(), accounts)
+	results := reports.Read(t.Context(), report.AtOnce, accounts)
 	c.Resume(t, 1)
 	failures := map[error]bool{} // each call that was sent has an error of its own
 	for i, r := range results {

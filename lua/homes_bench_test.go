@@ -113,7 +113,7 @@ func BenchmarkCheckScripts(b *testing.B) {
 		accounts[i] = record(i).Quota.Account
 	}
 	sent := make([]report.Sent, keys)
-	for i, read := range reports.Read(b.Context(), accounts) {
+	for i, read := range reports.Read(b.Context(), report.AtOnce, accounts) {
 		sent[i] = report.Sent{Account: accounts[i], Version: read.Value.Version}
 	}
 	each := func(call func(i int) error) func() error {
@@ -157,12 +157,12 @@ func BenchmarkCheckScripts(b *testing.B) {
 			_, err := store.UpdateRecord(b.Context(), quota.Update{Account: e.Quota.Account, Region: "eu-west", Merge: first})
 			return err
 		}),
-		"read": func() error { return reports.Read(b.Context(), accounts)[0].Err },
+		"read": func() error { return reports.Read(b.Context(), report.AtOnce, accounts)[0].Err },
 		"mark": func() error {
 			for i := range sent {
 				sent[i].Version.Changes++
 			}
-			return reports.Mark(b.Context(), report.Ledger, sent)[0].Err
+			return reports.Mark(b.Context(), report.AtOnce, report.Ledger, sent)[0].Err
 		},
 	}
 	ratios := map[string][]float64{}

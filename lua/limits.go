@@ -59,7 +59,7 @@ func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChe
 		args = appendTake(args, entries, own)
 		calls[i] = redisclient.NewCall(ctx, entries[0].Key, args[first:]...)
 		calls[i].Patient = slices.ContainsFunc(entries, func(e quota.Entry) bool { return e.Quota != nil && e.Quota.Patient })
-		calls[i].Divisible = len(entries) > 1 && entries[0].MaxWait == 0 && take.IsDivisible(ctx)
+		calls[i].Divisible = len(entries) > 1 && entries[0].MaxWait == 0
 	}
 	_ = s.client.Do(ctx, calls...) // each call has its own error
 

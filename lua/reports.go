@@ -11,9 +11,9 @@ import (
 // reports is a Store as a report.Store.
 type reports struct{ store *Store }
 
-func (r reports) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
+func (r reports) Read(ctx context.Context, timing report.Timing, accounts []quota.Account) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(accounts))
-	r.store.client.DoInBackground(ctx, redisclient.Job{
+	r.store.client.DoInBackground(ctx, timing, redisclient.Job{
 		Size:    len(accounts),
 		Key:     func(i int) string { return accounts[i].Key },
 		Command: func(i int) []any { return []any{"hgetall", accounts[i].Key} },
@@ -30,9 +30,9 @@ func (r reports) Read(ctx context.Context, accounts []quota.Account) []report.Re
 // markFields are the fields of record.lua that hold a receiver's version.
 var markFields = map[report.Receiver]any{report.Regions: "y", report.Ledger: "z"}
 
-func (r reports) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+func (r reports) Mark(ctx context.Context, timing report.Timing, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	results := make([]report.Result[bool], len(sent))
-	r.store.client.DoInBackground(ctx, redisclient.Job{
+	r.store.client.DoInBackground(ctx, timing, redisclient.Job{
 		Size: len(sent),
 		Key:  func(i int) string { return sent[i].Account.Key },
 		Command: func(i int) []any {
@@ -51,9 +51,9 @@ func (r reports) Mark(ctx context.Context, by report.Receiver, sent []report.Sen
 	return results
 }
 
-func (r reports) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+func (r reports) Update(ctx context.Context, timing report.Timing, updates []quota.Update) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(updates))
-	r.store.client.DoInBackground(ctx, redisclient.Job{
+	r.store.client.DoInBackground(ctx, timing, redisclient.Job{
 		Size:    len(updates),
 		Key:     func(i int) string { return updates[i].Account.Key },
 		Command: func(i int) []any { return updateCommand(&updates[i]) },

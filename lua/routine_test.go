@@ -32,7 +32,7 @@ func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 		return marks
 	}
 	read := func() []report.Sent {
-		c := reports.Read(t.Context(), []quota.Account{account})[0]
+		c := reports.Read(t.Context(), report.AtOnce, []quota.Account{account})[0]
 		require.NoError(t, c.Err)
 		return []report.Sent{{Account: account, Version: c.Value.Version}}
 	}
@@ -40,14 +40,14 @@ func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 	_, err := store.UpdateRecord(t.Context(), quota.Update{Account: account, Merge: quota.Record{Agreed: 1, Compared: true}})
 	require.NoError(t, err)
 	for _, by := range []report.Receiver{report.Ledger, report.Regions} {
-		assert.Equal(t, []report.Result[bool]{{Value: false}}, reports.Mark(t.Context(), by, read()))
+		assert.Equal(t, []report.Result[bool]{{Value: false}}, reports.Mark(t.Context(), report.AtOnce, by, read()))
 		assert.Equal(t, mark.Charge{Trust: mark.Compared, Routine: true}, check())
 		sent := read()
 		assert.Equal(t, mark.Charge{Trust: mark.Compared, Routine: true, Queued: true}, check())
-		assert.Equal(t, []report.Result[bool]{{Value: true}}, reports.Mark(t.Context(), by, sent), "it has changed since")
+		assert.Equal(t, []report.Result[bool]{{Value: true}}, reports.Mark(t.Context(), report.AtOnce, by, sent), "it has changed since")
 		sent = read()
 		sent[0].Version.Writer = "a@1"
-		assert.Equal(t, []report.Result[bool]{{Value: true}}, reports.Mark(t.Context(), by, sent), "the mark of a former writer")
+		assert.Equal(t, []report.Result[bool]{{Value: true}}, reports.Mark(t.Context(), report.AtOnce, by, sent), "the mark of a former writer")
 	}
 }
 

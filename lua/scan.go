@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
 )
@@ -29,15 +30,15 @@ var errResharding = fmt.Errorf("%w: slots of the Redis Cluster moved during a sc
 
 // ScanRecords slowly visits every usage record, some more than once. It calls visit concurrently for different shards.
 // It returns an error if it may have missed a record, for example because slots moved meanwhile.
-func (s *Store) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+func (s *Store) ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error {
 	before, failures := s.layout(ctx) // a shard that is down must not keep the others from being scanned
 	failures = errors.Join(failures, s.client.Direct.ForEachMaster(ctx, func(ctx context.Context, server *redis.Client) error {
-		return s.scanServer(ctx, server, visit)
+		return s.scanServer(ctx, timing, server, visit)
 	}))
 	// A key that the scan of its source did not find has reached its target by now.
 	for addr := range before.targets {
 		target := s.client.Server(addr)
-		failures = errors.Join(failures, s.scanServer(ctx, target, visit), target.Close())
+		failures = errors.Join(failures, s.scanServer(ctx, timing, target, visit), target.Close())
 	}
 	after, err := s.layout(ctx)
 	if failures = errors.Join(failures, err); failures == nil && !maps.Equal(before.slots, after.slots) {
@@ -47,14 +48,14 @@ func (s *Store) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 }
 
 // scanServer visits the records of one server. It reads each where the cluster says that it is.
-func (s *Store) scanServer(ctx context.Context, server *redis.Client, visit func(quota.Copy)) (unread error) {
+func (s *Store) scanServer(ctx context.Context, timing report.Timing, server *redis.Client, visit func(quota.Copy)) (unread error) {
 	for cursor := uint64(0); ; {
 		keys, next, err := server.Scan(ctx, cursor, quota.RecordKeys, scanPage).Result()
 		if err != nil {
 			return err
 		}
 		began, copies, errs := time.Now(), make([]*quota.Copy, len(keys)), make([]error, len(keys))
-		s.client.DoInBackground(ctx, redisclient.Job{
+		s.client.DoInBackground(ctx, timing, redisclient.Job{
 			Size:    len(keys),
 			Key:     func(i int) string { return keys[i] },
 			Command: func(i int) []any { return []any{"hgetall", keys[i]} },

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -111,7 +112,7 @@ func TestARecordCarriesItsAccount(t *testing.T) {
 	require.NoError(t, err)
 
 	var found []quota.Copy
-	require.NoError(t, s.ScanRecords(t.Context(), func(c quota.Copy) { found = append(found, c) }))
+	require.NoError(t, s.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) { found = append(found, c) }))
 	want := quota.Copy{Account: account, Record: merged.Record, Version: merged.Version, Unreported: true}
 	want.Marks.AwaitsLedger = true
 	assert.Equal(t, []quota.Copy{want}, found)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -46,7 +47,7 @@ func (s sluggish) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy,
 	return s.Memory.UpdateRecord(ctx, u)
 }
 
-func (sluggish) ScanRecords(context.Context, func(quota.Copy)) error {
+func (sluggish) ScanRecords(context.Context, report.Timing, func(quota.Copy)) error {
 	return errors.New("NOPERM scan")
 }
 
@@ -97,7 +98,7 @@ func TestAForbiddenScanIsLogged(t *testing.T) {
 // endlessScan is a store with so many records that a scan lasts until the node stops.
 type endlessScan struct{ *faulty }
 
-func (endlessScan) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
+func (endlessScan) ScanRecords(ctx context.Context, _ report.Timing, _ func(quota.Copy)) error {
 	<-ctx.Done()
 	return ctx.Err()
 }

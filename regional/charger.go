@@ -90,9 +90,6 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 		flat = appendEntries(flat, group)
 		entries[i] = flat[first:]
 	}
-	if len(flat) > len(groups) {
-		ctx = take.Divisible(ctx)
-	}
 
 	first := groups[0][0] // all checks of a call have one deadline
 	results, err := ch.takeFromStore(first.deadline.forStore(ctx, first.confirmed()), groups, entries)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -60,8 +61,8 @@ func (s *faulty) CorrectRecord(ctx context.Context, c quota.Correction) (quota.C
 	return s.data().CorrectRecord(ctx, c)
 }
 
-func (s *faulty) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
-	return s.data().ScanRecords(ctx, visit)
+func (s *faulty) ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error {
+	return s.data().ScanRecords(ctx, timing, visit)
 }
 
 // Empty loses all data.

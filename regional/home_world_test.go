@@ -421,6 +421,7 @@ func (p followingPeers) Transfer(ctx context.Context, region string, t regional.
 	err := p.reach(ctx, region)
 	if err == nil {
 		var level regional.Level
+		time.Sleep(t.Patience)
 		level, err = remote(ctx, p.peers, region, func(l *regional.Limiter) (regional.Level, error) {
 			level, err := l.Transfer(ctx, t)
 			moved = level.Moved
@@ -463,6 +464,7 @@ func (p followingPeers) visit(ctx context.Context, region string, t regional.Tra
 	}
 
 	var moved float64
+	time.Sleep(t.Patience)
 	level, err := remote(ctx, p.peers, region, func(l *regional.Limiter) (regional.Level, error) {
 		level, err := visit(l)
 		moved = level.Moved

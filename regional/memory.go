@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
 )
@@ -73,7 +74,7 @@ func (m *Memory) CorrectRecord(ctx context.Context, c quota.Correction) (quota.C
 }
 
 // ScanRecords implements Store.
-func (m *Memory) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+func (m *Memory) ScanRecords(ctx context.Context, _ report.Timing, visit func(quota.Copy)) error {
 	return m.store.ScanRecords(ctx, visit)
 }
 

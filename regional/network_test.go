@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -46,7 +45,6 @@ func (p peers) cross(ctx context.Context, to string) error {
 // remote calls a node of another region.
 func remote[T any](ctx context.Context, p peers, region string, call func(*regional.Limiter) (T, error)) (none T, err error) {
 	p.w.regionCalls.Add(1)
-	time.Sleep(batch.Patience(ctx)) // no other call takes it along
 	if err := p.cross(ctx, region); err != nil {
 		return none, err
 	}
@@ -85,6 +83,7 @@ func (p peers) Give(ctx context.Context, region string, entries []quota.Entry) e
 }
 
 func (p peers) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	time.Sleep(t.Patience) // no other call takes it along
 	return remote(ctx, p, region, func(l *regional.Limiter) (regional.Level, error) { return l.Transfer(ctx, t) })
 }
 
@@ -92,13 +91,14 @@ func (p peers) FreeNewest(ctx context.Context, region, key string, window time.D
 	return remote(ctx, p, region, func(l *regional.Limiter) (bool, error) { return l.FreeNewest(ctx, key, window) })
 }
 
-func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+func (p peers) SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, patience time.Duration) (quota.Record, error) {
+	time.Sleep(patience) // no other call takes it along
 	return remote(ctx, p, region, func(l *regional.Limiter) (quota.Record, error) { return l.SyncQuota(ctx, u) })
 }
 
-func (p peers) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+func (p peers) SyncQuotas(ctx context.Context, timing report.Timing, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	results, err := remote(ctx, p, region, func(l *regional.Limiter) ([]report.Result[quota.Record], error) {
-		return l.Calls.SyncQuotas(ctx, usage), nil
+		return l.Calls.SyncQuotas(ctx, timing, usage), nil
 	})
 	if err != nil {
 		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))

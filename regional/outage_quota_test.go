@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -150,7 +151,7 @@ func TestCreditsOutlastACallThatTimesOut(t *testing.T) {
 	for _, deadline := range []time.Duration{0, 20 * ms} {
 		inEachOutage(t, "- { id: p, key: k, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: local }", func(t *testing.T, w *paying) {
 			account := w.any("a").Index().Resolve(customer)[0].Account(customer, time.Now())
-			_, err := w.ledger.ReportUsage(t.Context(), []quota.Usage{{Account: account, Record: quota.Record{Granted: 1e6}}})
+			_, _, err := w.ledger.ReportUsage(t.Context(), report.AtOnce, []quota.Usage{{Account: account, Record: quota.Record{Granted: 1e6}}})
 			require.NoError(t, err)
 			w.spend(1)
 			time.Sleep(time.Second)

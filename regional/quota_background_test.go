@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simredis"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -75,7 +76,7 @@ type slowScans struct {
 	scans atomic.Int64
 }
 
-func (s *slowScans) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
+func (s *slowScans) ScanRecords(ctx context.Context, _ report.Timing, _ func(quota.Copy)) error {
 	s.scans.Add(1)
 	background.Sleep(ctx, time.Minute)
 	return nil
@@ -102,7 +103,7 @@ type steadyScan struct {
 	visited atomic.Int64
 }
 
-func (s *steadyScan) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+func (s *steadyScan) ScanRecords(ctx context.Context, _ report.Timing, visit func(quota.Copy)) error {
 	for background.Sleep(ctx, 50*time.Millisecond) {
 		for range 100 {
 			visit(quota.Copy{Record: quota.Record{Granted: 1}})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -29,7 +30,7 @@ func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, e
 	if u.Record.Granted > 0 {
 		defer l.floods.Forget(u.Account.Key)
 	}
-	merged := l.records.Spreader.Receive(ctx, []quota.Usage{u})[0]
+	merged := l.records.Spreader.Receive(ctx, report.AtOnce, []quota.Usage{u})[0]
 	return merged.Value, merged.Err
 }
 

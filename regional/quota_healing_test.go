@@ -79,18 +79,18 @@ func TestTheLastUnitIsAdmittedAfterAPartition(t *testing.T) {
 // peersWithFullRedis reaches a region "c" whose Redis answers reads, and refuses writes.
 type peersWithFullRedis struct{ peers }
 
-func (p peersWithFullRedis) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+func (p peersWithFullRedis) SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, patience time.Duration) (quota.Record, error) {
 	if region != "c" || u.Record.Empty() {
-		return p.peers.SyncQuota(ctx, region, u)
+		return p.peers.SyncQuotaInBatch(ctx, region, u, patience)
 	}
 
 	time.Sleep(2 * p.w.oneWay)
 	return quota.Record{}, quota.ErrNotApplied
 }
 
-func (p peersWithFullRedis) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+func (p peersWithFullRedis) SyncQuotas(ctx context.Context, _ report.Timing, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	results := make([]report.Result[quota.Record], len(usage))
-	background.Parallel(usage, func(i int, u quota.Usage) { results[i].Value, results[i].Err = p.SyncQuota(ctx, region, u) })
+	background.Parallel(usage, func(i int, u quota.Usage) { results[i].Value, results[i].Err = p.SyncQuotaInBatch(ctx, region, u, 0) })
 	return results
 }
 

@@ -29,8 +29,9 @@ func ledgerFunc(answer func(context.Context, []quota.Usage) ([]quota.Record, err
 	return funcLedger{answer: answer}
 }
 
-func (f funcLedger) ReportUsage(ctx context.Context, u []quota.Usage) ([]quota.Record, error) {
-	return f.answer(ctx, u)
+func (f funcLedger) ReportUsage(ctx context.Context, _ report.Timing, u []quota.Usage) ([]quota.Record, int64, error) {
+	records, err := f.answer(ctx, u)
+	return records, 0, err
 }
 
 // lone runs a test on the only node of a cluster.
@@ -72,7 +73,7 @@ func TestOneRegionIsRestoredFromTheLedger(t *testing.T) {
 func TestCreditsAreExactWhileARedisIsDown(t *testing.T) {
 	withLedger(t, "- { id: p, key: k, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: local }", func(t *testing.T, w *world, l *ledger) {
 		account := w.any("a").Index().Resolve(customer)[0].Account(customer, time.Now())
-		_, err := l.ReportUsage(t.Context(), []quota.Usage{{Account: account, Record: quota.Record{Granted: 90}}})
+		_, _, err := l.ReportUsage(t.Context(), report.AtOnce, []quota.Usage{{Account: account, Record: quota.Record{Granted: 90}}})
 		require.NoError(t, err)
 		w.setAway("a", true)
 		assert.Equal(t, []int{90}, w.remaining(t, customer))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simredis"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -92,7 +93,7 @@ func TestSmallUsageReachesAllRegionsUnlessItIsRoutine(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			var used []int64
 			for _, region := range []string{"b", "c"} {
-				require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+				require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) { used = append(used, c.Record.Used()) }))
 			}
 			assert.Equal(t, []int64{c.elsewhere, c.elsewhere}, used, name)
 			assert.Equal(t, 4, l.billed(), name)
@@ -216,7 +217,7 @@ func TestUsageWithoutABoundDoesNotWaitForASlowLedger(t *testing.T) {
 		require.Less(t, l.used(), 2*customers)
 		elsewhere := map[string]bool{}
 		for _, region := range []string{"b", "c"} {
-			require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), func(c quota.Copy) {
+			require.NoError(t, w.any(region).Store.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) {
 				l.mu.Lock()
 				defer l.mu.Unlock()
 				if c.Record.Used() == 2 || l.records[c.Account.Key].Used() == 2 {
@@ -236,16 +237,16 @@ type timingOutLedger struct {
 	refused atomic.Int64 // records
 }
 
-func (l *timingOutLedger) ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error) {
+func (l *timingOutLedger) ReportUsage(ctx context.Context, timing report.Timing, usage []quota.Usage) ([]quota.Record, int64, error) {
 	if l.slow.Load() {
 		time.Sleep(5 * time.Second)
 		if l.reports.Add(1) == 3 {
 			time.Sleep(12 * time.Second)
 			l.refused.Store(int64(len(usage)))
-			return nil, context.DeadlineExceeded
+			return nil, 0, context.DeadlineExceeded
 		}
 	}
-	return l.ledger.ReportUsage(ctx, usage)
+	return l.ledger.ReportUsage(ctx, timing, usage)
 }
 
 func TestOneTimeoutOfASlowLedgerDoesNotBackUpTheQueue(t *testing.T) {

@@ -95,7 +95,7 @@ func (p unorderedPeers) jitter(most time.Duration) time.Duration {
 	return time.Duration(p.w.random.Float64() * p.w.random.Float64() * float64(most))
 }
 
-func (p unorderedPeers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+func (p unorderedPeers) SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, patience time.Duration) (quota.Record, error) {
 	if p.mute {
 		<-ctx.Done()
 		return quota.Record{}, errLost
@@ -111,7 +111,7 @@ func (p unorderedPeers) SyncQuota(ctx context.Context, region string, u quota.Us
 		return record, nil
 	}
 	time.Sleep(p.jitter(250 * ms))
-	record, err := p.peers.SyncQuota(ctx, region, u)
+	record, err := p.peers.SyncQuotaInBatch(ctx, region, u, patience)
 	time.Sleep(p.jitter(250 * ms))
 	if p.replies.Store(region, record); p.broken == agreedWithTheRecord {
 		record = onlyFrom(region, record)

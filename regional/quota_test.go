@@ -34,20 +34,20 @@ type ledger struct {
 	delay atomic.Pointer[func([]quota.Usage)]
 }
 
-func (l *ledger) ReportUsage(_ context.Context, usage []quota.Usage) (records []quota.Record, err error) {
+func (l *ledger) ReportUsage(_ context.Context, _ report.Timing, usage []quota.Usage) (records []quota.Record, others int64, err error) {
 	if delay := l.delay.Load(); delay != nil {
 		(*delay)(usage)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.down.Load() {
-		return nil, errAway
+		return nil, 0, errAway
 	}
 	for _, u := range usage {
 		l.records[u.Account.Key] = l.records[u.Account.Key].Merge(u.Record)
 		records = append(records, l.records[u.Account.Key])
 	}
-	return records, nil
+	return records, 0, nil
 }
 
 // billed waits for the reports and returns the usage of all customers.

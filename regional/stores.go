@@ -14,6 +14,7 @@ import (
 type Store interface {
 	// Take takes, for each group of entries, every entry's cost or nothing. A group shares
 	// one hash slot. A group that failed has nil results, and the error says why.
+	// While its slot moves, a group of several entries can fail with take.ErrMigrating.
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	// Lend moves tokens out of a bucket or into it, and returns how many moved and are left.
 	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)
@@ -29,7 +30,7 @@ type Store interface {
 	// CorrectRecord applies a correction and its marker in one step.
 	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
 	// ScanRecords visits every record. It may call visit concurrently.
-	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
+	ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error
 
 	// Extras returns what the store offers beyond one in memory.
 	Extras() extra.Store
@@ -39,6 +40,7 @@ type Store interface {
 // when the regions' copies may be incomplete, or its own store is down.
 type Ledger interface {
 	// ReportUsage merges records into the ledger and returns its own, in the same order.
-	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+	// others counts the records that it has merged for other reports meanwhile.
+	ReportUsage(ctx context.Context, timing report.Timing, usage []quota.Usage) (records []quota.Record, others int64, err error)
 	report.Safeguards
 }

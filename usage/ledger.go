@@ -71,8 +71,8 @@ type Ledger struct {
 	metrics   metrics
 	gaps      *gaps.Tracker
 	warnings  *throttle.Log
-	// merged counts the records of all reports.
-	merged *atomic.Int64
+	// reported counts the records of all reports.
+	reported *atomic.Int64
 	// issued holds the last checkpoint that this process gave to each region.
 	issued *sync.Map
 	// silentSince holds since when each region has failed to say which corrections it holds.
@@ -87,7 +87,7 @@ func New(c Config) *Ledger {
 		c.Regions = noRegions{}
 	}
 	l := &Ledger{
-		store: c.Store, policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, failure: &atomic.Pointer[report.DeliveryFailure]{}, merged: &atomic.Int64{},
+		store: c.Store, policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, failure: &atomic.Pointer[report.DeliveryFailure]{}, reported: &atomic.Int64{},
 		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, silentSince: &sync.Map{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}

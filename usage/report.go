@@ -14,18 +14,19 @@ import (
 
 const maxText = report.MaxText
 
+// Reported counts the records of all calls of ReportUsage that have succeeded.
+func (l *Ledger) Reported() int64 { return l.reported.Load() }
+
 // ReportUsage merges a node's records and returns the stored ones in the same order.
 // An empty record without a denial changes nothing: nodes read that way after losing data.
 // A malformed record is logged and returned unmerged, so that it cannot block its batch.
 func (l *Ledger) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	valid := slices.DeleteFunc(slices.Clone(batch), malformed)
-	before := l.merged.Load()
 	entries, err := l.record(ctx, valid)
 	if err != nil {
 		return nil, err
 	}
-	report.NoteOthers(ctx, l.merged.Load()-before)
-	l.merged.Add(int64(len(valid)))
+	l.reported.Add(int64(len(batch)))
 	l.metrics.merged.Add(float64(len(valid)))
 
 	records := make([]quota.Record, len(batch))

@@ -18,6 +18,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/harness/redisproxy"
 	"github.com/weirhq/weir/internal/test/testenv"
@@ -130,7 +131,7 @@ func TestTheBackupOfALostRegionIsBilled(t *testing.T) {
 	defer backup.Close()
 	c.await(func(t *assert.CollectT) {
 		var used int64
-		require.NoError(t, backup.ScanRecords(c.t.Context(), func(kept quota.Copy) { used = kept.Record.Used() }))
+		require.NoError(t, backup.ScanRecords(c.t.Context(), report.AtOnce, func(kept quota.Copy) { used = kept.Record.Used() }))
 		require.EqualValues(t, 42_000, used)
 	})
 	node.Kill()

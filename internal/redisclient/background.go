@@ -34,21 +34,21 @@ type Job struct {
 }
 
 // DoInBackground runs a job on all shards at once, so that a shard that hangs costs one timeout.
-func (c *Client) DoInBackground(ctx context.Context, j Job) {
+func (c *Client) DoInBackground(ctx context.Context, timing report.Timing, j Job) {
 	byShard := map[*shard][]int{}
 	for i := range j.Size {
 		s := c.shardOf(ctx, j.Key(i))
 		byShard[s] = append(byShard[s], i)
 	}
-	background.Parallel(slices.Collect(maps.Values(byShard)), func(_ int, positions []int) { c.doInTurn(ctx, j, positions) })
+	background.Parallel(slices.Collect(maps.Values(byShard)), func(_ int, positions []int) { c.doInTurn(ctx, timing, j, positions) })
 }
 
 // doInTurn runs the commands of one shard. After a few that all failed, the rest get the same error.
-func (c *Client) doInTurn(ctx context.Context, j Job, positions []int) {
+func (c *Client) doInTurn(ctx context.Context, timing report.Timing, j Job, positions []int) {
 	var outage error
 	began := time.Now()
 	for some := range slices.Chunk(positions, maxBackground) {
-		rides := report.Spreads(ctx) && time.Since(began) < maxSpread
+		rides := timing == report.Spread && time.Since(began) < maxSpread
 		few := make([]*Call, len(some))
 		for n, i := range some {
 			few[n] = &Call{Key: j.Key(i), Patient: true, cmd: redis.NewCmd(ctx, j.Command(i)...), rides: rides, err: outage}

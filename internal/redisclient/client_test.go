@@ -283,7 +283,7 @@ func TestBackgroundCommandsRideBehindChecksAFewAtATime(t *testing.T) {
 		s := &server{}
 		c := s.connect(t)
 		riders := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"}
-		go c.DoInBackground(report.WithSpread(t.Context(), true), Job{
+		go c.DoInBackground(t.Context(), report.Spread, Job{
 			Size: len(riders), Key: func(i int) string { return riders[i] }, Command: func(i int) []any { return []any{"get", riders[i]} },
 			Done: func(_ int, call *Call) { assert.NoError(t, call.Err()) },
 		})
@@ -302,7 +302,7 @@ func TestBackgroundCommandsRideBehindChecksAFewAtATime(t *testing.T) {
 func spreadJobs(t *testing.T, c *Client, jobs, size int) {
 	t.Helper()
 	for range jobs {
-		go c.DoInBackground(report.WithSpread(t.Context(), true), Job{
+		go c.DoInBackground(t.Context(), report.Spread, Job{
 			Size: size, Key: func(int) string { return "k" }, Command: func(int) []any { return []any{"get", "k"} },
 			Done: func(_ int, call *Call) { assert.NoError(t, call.Err()) },
 		})

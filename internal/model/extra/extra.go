@@ -63,7 +63,7 @@ type Outage struct {
 
 // Calls are what a limiter further offers to its own node and to others.
 type Calls struct {
-	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
+	SyncQuotas func(context.Context, report.Timing, []quota.Usage) []report.Result[quota.Record]
 	Charge     func([]outage.Charge)
 	Holder     outage.Holder
 	// SetMaxHeld bounds the held records and corrections, in place of the memory limit. Simulations call it.

@@ -29,14 +29,24 @@ type Result[T any] struct {
 	Err   error
 }
 
+// Timing says how soon work on many records must end.
+type Timing int
+
+const (
+	// AtOnce is for work that something waits for.
+	AtOnce Timing = iota
+	// Spread lets the work take longer, so that checks do not wait behind it.
+	Spread
+)
+
 // Store works on many records at once, and returns a result for each.
 type Store interface {
 	// Read returns the copies.
-	Read(ctx context.Context, accounts []quota.Account) []Result[quota.Copy]
+	Read(ctx context.Context, timing Timing, accounts []quota.Account) []Result[quota.Copy]
 	// Mark notes what a receiver has, and reports which records have changed since.
-	Mark(ctx context.Context, by Receiver, sent []Sent) []Result[bool]
+	Mark(ctx context.Context, timing Timing, by Receiver, sent []Sent) []Result[bool]
 	// Update applies updates that return no units.
-	Update(ctx context.Context, updates []quota.Update) []Result[quota.Copy]
+	Update(ctx context.Context, timing Timing, updates []quota.Update) []Result[quota.Copy]
 }
 
 // Adds reports whether a merge of r would change known, apart from Agreed and Compared.

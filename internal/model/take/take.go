@@ -11,22 +11,11 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// ErrMigrating says that the keys of a group are on two servers while their slot moves. Each entry can be taken by itself.
+// ErrMigrating says that the keys of a group are on two servers while their slot moves. The caller takes each entry by itself.
 var ErrMigrating = fmt.Errorf("%w: the keys' hash slot is migrating", quota.ErrNotApplied)
 
 // ErrRejected says that the store answered with an error which does not tell whether the call changed anything.
 var ErrRejected = errors.New("the call failed")
-
-type divisibleKey struct{}
-
-// Divisible marks the context of a caller who handles ErrMigrating. Without it, a store waits for the slot until its deadline.
-// It is no parameter, because regional.Store.Take is released.
-func Divisible(ctx context.Context) context.Context {
-	return context.WithValue(ctx, divisibleKey{}, true)
-}
-
-// IsDivisible reports whether Divisible has marked a context.
-func IsDivisible(ctx context.Context) bool { return ctx.Value(divisibleKey{}) != nil }
 
 // ErrDeadline says that the caller could not wait for the store any longer. The store may be healthy.
 var ErrDeadline = errors.New("no reply within the caller's deadline")

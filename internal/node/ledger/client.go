@@ -65,21 +65,20 @@ func NewClient(client *http.Client, coordinators []string) *Client {
 func (c *Client) Coordinators() *failover.List { return &c.coordinators }
 
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
-func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
+func (c *Client) ReportUsage(ctx context.Context, timing report.Timing, batch []quota.Usage) (records []quota.Record, others int64, err error) {
 	request := &weirv1.ReportUsageRequest{OnlyNews: true}
 	for some := range slices.Chunk(batch, convertAtOnce) {
-		letChecksPass(ctx)
+		letChecksPass(timing)
 		request.Usages = append(request.Usages, toUsages(some)...)
 	}
-	letChecksPass(ctx)
+	letChecksPass(timing)
 
 	response, err := c.send(ctx, request, slices.ContainsFunc(batch, func(u quota.Usage) bool { return !u.Record.Empty() }))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	report.NoteOthers(ctx, response.GetOtherRecords())
 
-	records := make([]quota.Record, len(batch))
+	records = make([]quota.Record, len(batch))
 	for i, m := range response.GetRecords() {
 		if len(m.GetWriters()) == 0 && m.GetGranted() == 0 { // the ledger knows no more than was sent
 			records[i] = batch[i].Record
@@ -87,7 +86,7 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 			records[i] = wire.FromRecord(m, &batch[i].Account)
 		}
 	}
-	return records, nil
+	return records, response.GetOtherRecords(), nil
 }
 
 // reportPause is long enough for a check to pass through the node, and through a Redis on the same core.
@@ -95,8 +94,8 @@ const reportPause = time.Millisecond
 
 // letChecksPass separates the steps of a report that has time. The first follows a pipeline,
 // whose checks have yet to be answered.
-func letChecksPass(ctx context.Context) {
-	if report.Spreads(ctx) {
+func letChecksPass(timing report.Timing) {
+	if timing == report.Spread {
 		time.Sleep(reportPause)
 	}
 }

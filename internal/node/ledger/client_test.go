@@ -12,6 +12,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
@@ -48,10 +49,10 @@ func TestUsageReportsFailOverBetweenCoordinators(t *testing.T) {
 		}}
 	}
 
-	_, err := client.ReportUsage(expiring, batch("us@1"))
+	_, _, err := client.ReportUsage(expiring, report.AtOnce, batch("us@1"))
 	require.ErrorIs(t, err, context.Canceled, "the first coordinator hangs until the caller gives up")
 	for i, writer := range []string{"us@1", "eu@1"} {
-		records, err := client.ReportUsage(t.Context(), batch(writer))
+		records, _, err := client.ReportUsage(t.Context(), report.AtOnce, batch(writer))
 		require.NoError(t, err)
 		require.EqualValues(t, i+1, records[0].Used())
 	}

@@ -34,9 +34,9 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 	response := &weirv1.ReportUsageResponse{}
 	defer func() { response.NowUs = new(time.Now().UnixMicro()) }()
 	merge := func() error {
-		counting, others := report.CountOthers(ctx)
-		records, err := l.Ledger.ReportUsage(counting, batch)
-		response.OtherRecords = others.Load()
+		before := l.Ledger.Reported()
+		records, err := l.Ledger.ReportUsage(ctx, batch)
+		response.OtherRecords = max(0, l.Ledger.Reported()-before-int64(len(batch)))
 		for i, record := range records {
 			m := &weirv1.QuotaRecord{}
 			if !r.GetOnlyNews() || report.Adds(&record, &batch[i].Record) {

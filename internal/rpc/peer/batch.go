@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/take"
@@ -31,7 +32,7 @@ type laneID struct {
 type regionLane = lane[*weirv1.RegionCall, *weirv1.RegionResult]
 
 // call sends one call with the next batch of a lane, and waits for its result.
-func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
+func (p *Client) call(ctx context.Context, id laneID, patience time.Duration, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
 	p.mu.Lock()
 	l := p.lanes[id]
 	if l == nil {
@@ -41,7 +42,7 @@ func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (
 		p.lanes[id] = l
 	}
 	p.mu.Unlock()
-	result, err := l.call(ctx, call)
+	result, err := l.call(ctx, patience, call)
 	if err = cmp.Or(err, fromFailure(result.GetFailure())); err != nil {
 		return nil, err
 	}

@@ -95,14 +95,14 @@ func (p *Client) Transfer(ctx context.Context, region string, t regional.Transfe
 		return p.visit(ctx, region, t)
 	}
 
-	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Transfer{Transfer: toTransfer(t)}})
+	r, err := p.call(ctx, laneID{region, checkLane}, t.Patience, &weirv1.RegionCall{Call: &weirv1.RegionCall_Transfer{Transfer: toTransfer(t)}})
 	return fromLevel(r.GetLevel()), err
 }
 
 // Take has a key's home region decide.
 func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
 	request := &weirv1.TakeRequest{Entries: toEntries(entries)}
-	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Take{Take: request}})
+	r, err := p.call(ctx, laneID{region, checkLane}, 0, &weirv1.RegionCall{Call: &weirv1.RegionCall_Take{Take: request}})
 	if err != nil {
 		return nil, err
 	}
@@ -121,20 +121,25 @@ func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry)
 // Give removes members from sets in another region, or resets keys there.
 func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry) error {
 	request := &weirv1.GiveRequest{Entries: toEntries(entries)}
-	_, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Give{Give: request}})
+	_, err := p.call(ctx, laneID{region, updateLane}, 0, &weirv1.RegionCall{Call: &weirv1.RegionCall_Give{Give: request}})
 	return err
 }
 
 // FreeNewest refunds an entry of a sliding log in its home region.
 func (p *Client) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
 	entry := &weirv1.Entry{Key: key, WindowMs: window.Milliseconds()}
-	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_FreeNewest{FreeNewest: entry}})
+	r, err := p.call(ctx, laneID{region, updateLane}, 0, &weirv1.RegionCall{Call: &weirv1.RegionCall_FreeNewest{FreeNewest: entry}})
 	return r.GetFreed(), err
 }
 
 // SyncQuota merges a usage record into a region's copy and returns the result.
 func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
-	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(u)}})
+	return p.SyncQuotaInBatch(ctx, region, u, 0)
+}
+
+// SyncQuotaInBatch is SyncQuota that waits up to patience for other calls to share its request.
+func (p *Client) SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, patience time.Duration) (quota.Record, error) {
+	r, err := p.call(ctx, laneID{region, updateLane}, patience, &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(u)}})
 	return wire.FromRecord(r.GetRecord(), &u.Account), err
 }
 
@@ -142,7 +147,7 @@ func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (q
 func (p *Client) DecideQuota(ctx context.Context, region string, q regional.QuotaRequest) (regional.QuotaDecision, error) {
 	account := wire.ToUsage(quota.Usage{Account: q.Account, Record: quota.Record{Terms: q.Terms}})
 	request := &weirv1.QuotaRequest{Account: account, Cost: q.Cost, FailClosed: q.FailClosed}
-	r, err := p.call(ctx, laneID{region, decideLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_DecideQuota{DecideQuota: request}})
+	r, err := p.call(ctx, laneID{region, decideLane}, 0, &weirv1.RegionCall{Call: &weirv1.RegionCall_DecideQuota{DecideQuota: request}})
 	d := r.GetDecision()
 	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord(), &q.Account)}, err
 }
@@ -153,7 +158,7 @@ func (p *Client) CorrectQuota(ctx context.Context, region string, c quota.Correc
 	if c.Units == 0 { // only looks for the markers
 		kind = updateLane
 	}
-	r, err := p.call(ctx, laneID{region, kind}, &weirv1.RegionCall{Call: &weirv1.RegionCall_CorrectQuota{CorrectQuota: wire.ToCorrection(c)}})
+	r, err := p.call(ctx, laneID{region, kind}, 0, &weirv1.RegionCall{Call: &weirv1.RegionCall_CorrectQuota{CorrectQuota: wire.ToCorrection(c)}})
 	m := r.GetCorrected()
 	return quota.Corrected{Applied: m.GetApplied(), Overflow: m.GetOverflow(), Repeated: m.GetRepeated()}, err
 }

@@ -18,7 +18,7 @@ type visitLane = lane[*internalv1.Visit, *internalv1.VisitResult]
 
 // visit is Transfer for a bucket that can have a learned home.
 func (p *Client) visit(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
-	r, err := p.visitLane(region).call(ctx, &internalv1.Visit{
+	r, err := p.visitLane(region).call(ctx, t.Patience, &internalv1.Visit{
 		Transfer: toTransfer(t), Step: internalv1.Step(t.Step), End: toEnd(t.End), ClaimId: t.Claim.ID, LifeMs: t.Claim.Tenure.Milliseconds(),
 		Strays: int64(t.Strays), StoreDownMs: t.StoreDown.Milliseconds(),
 	})

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/base/stack"
 	"github.com/weirhq/weir/quota"
 )
@@ -46,9 +45,9 @@ type request[Call, Result any] struct {
 	err     error
 }
 
-// call sends one call with the next batch, and waits for its result. A patient call waits for the batch of one that is not.
-func (l *lane[Call, Result]) call(ctx context.Context, call Call) (none Result, err error) {
-	b, i := l.enqueue(ctx, call)
+// call sends one call with the next batch, and waits for its result. It waits up to patience for other calls to share the batch.
+func (l *lane[Call, Result]) call(ctx context.Context, patience time.Duration, call Call) (none Result, err error) {
+	b, i := l.enqueue(ctx, patience, call)
 	select {
 	case <-ctx.Done():
 		return none, ctx.Err()
@@ -60,10 +59,10 @@ func (l *lane[Call, Result]) call(ctx context.Context, call Call) (none Result, 
 	return b.results[i], nil
 }
 
-func (l *lane[Call, Result]) enqueue(ctx context.Context, call Call) (b *request[Call, Result], index int) {
+func (l *lane[Call, Result]) enqueue(ctx context.Context, patience time.Duration, call Call) (b *request[Call, Result], index int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	wait := max(batch.Patience(ctx), batchGap-time.Since(l.lastSent))
+	wait := max(patience, batchGap-time.Since(l.lastSent))
 	leaves := time.Now().Add(wait)
 	b = l.open
 	if b == nil || len(b.calls) == batchSize {

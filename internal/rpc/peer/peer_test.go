@@ -19,7 +19,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/callinfo"
@@ -153,7 +152,9 @@ func TestPatientCallsShareARequestAndDelayNoOther(t *testing.T) {
 		var calls sync.WaitGroup
 		for i, patience := range patiences {
 			calls.Go(func() {
-				_, err := client.Transfer(batch.WithPatience(t.Context(), time.Duration(patience)*time.Millisecond), "b", read)
+				patient := read
+				patient.Patience = time.Duration(patience) * time.Millisecond
+				_, err := client.Transfer(t.Context(), "b", patient)
 				assert.NoError(t, err)
 				answered[i] = time.Since(began).Milliseconds()
 			})

@@ -15,16 +15,16 @@ import (
 // minBulk is the number of syncs from which a goroutine for each costs more than it saves in waiting.
 const minBulk = 16
 
-// spreadHeader carries report.WithSpread to the other region.
+// spreadHeader carries report.Spread to the other region.
 const spreadHeader = "Weir-Spread"
 
 // SyncQuotas is SyncQuota for up to wire.MaxBatch records, in a request of their own.
-func (p *Client) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+func (p *Client) SyncQuotas(ctx context.Context, timing report.Timing, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	calls := make([]*weirv1.RegionCall, len(usage))
 	for i := range usage {
 		calls[i] = &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(usage[i])}}
 	}
-	if report.Spreads(ctx) {
+	if timing == report.Spread {
 		var call connect.CallInfo
 		ctx, call = connect.NewClientContext(ctx)
 		call.RequestHeader().Set(spreadHeader, "1")
@@ -56,11 +56,13 @@ func manySyncs(calls []*weirv1.RegionCall) (usage []quota.Usage, ok bool) {
 }
 
 func (p Server) syncAll(ctx context.Context, usage []quota.Usage) []*weirv1.RegionResult {
-	if call, ok := connect.CallInfoForHandlerContext(ctx); ok {
-		ctx = report.WithSpread(ctx, call.RequestHeader().Get(spreadHeader) != "")
+	timing := report.AtOnce
+	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && call.RequestHeader().Get(spreadHeader) != "" {
+		timing = report.Spread
 	}
+
 	results := make([]*weirv1.RegionResult, len(usage))
-	for i, r := range p.Limiter.Calls.SyncQuotas(ctx, usage) {
+	for i, r := range p.Limiter.Calls.SyncQuotas(ctx, timing, usage) {
 		if r.Err == nil {
 			results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(r.Value, &usage[i].Account)}}
 		} else {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -40,7 +41,7 @@ func TestNewRecordsTravelTogetherAndOneThatFailsFollows(t *testing.T) {
 	}
 	inNetworkOf(t, storeOf, "", "algorithm: quota, limit: 10000, period: day", func(t *testing.T, n *network) {
 		agreed := func(store *regional.Memory) (stored, agreed int64) {
-			require.NoError(t, store.ScanRecords(t.Context(), func(c quota.Copy) { stored, agreed = stored+c.Record.Used(), agreed+c.Record.Agreed }))
+			require.NoError(t, store.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) { stored, agreed = stored+c.Record.Used(), agreed+c.Record.Agreed }))
 			return stored, agreed
 		}
 		for i := range customers {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
@@ -173,7 +174,7 @@ func (c *cluster) startCoordinator() error {
 	c.coordinator.Store(&coordinator{stores, func() { cancel(); running.Wait() }})
 	if left := c.left; len(left) > 0 {
 		c.left = nil
-		_, err = link{cluster: c}.ReportUsage(ctx, left)
+		_, _, err = link{cluster: c}.ReportUsage(ctx, report.AtOnce, left)
 	}
 	return err
 }

@@ -76,8 +76,8 @@ func (l link) Nodes() (names []string) {
 	return names
 }
 
-func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
-	return roundTrip(ctx, l, func() ([]quota.Record, error) {
+func (l link) ReportUsage(ctx context.Context, _ report.Timing, batch []quota.Usage) ([]quota.Record, int64, error) {
+	records, err := roundTrip(ctx, l, func() ([]quota.Record, error) {
 		c := l.cluster.coordinator.Load()
 		if c == nil {
 			return nil, errRefused
@@ -92,12 +92,13 @@ func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Rec
 		}
 		return records, err
 	})
+	return records, 0, err
 }
 
 // Leave keeps what no coordinator takes, as a node's snapshot directory does.
 func (l link) Leave(ctx context.Context, usage []quota.Usage) bool {
 	if len(usage) > 0 && !l.node.killed.Load() {
-		if _, err := l.ReportUsage(ctx, usage); err != nil {
+		if _, _, err := l.ReportUsage(ctx, report.AtOnce, usage); err != nil {
 			l.cluster.left = append(l.cluster.left, usage...)
 		}
 	}
@@ -111,6 +112,10 @@ func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quot
 	})
 }
 
+func (l link) SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, _ time.Duration) (quota.Record, error) {
+	return l.SyncQuota(ctx, region, u)
+}
+
 // HeldSums finds none, also for a former region, so that no event waits. The tests of a site make the real calls.
 func (l link) HeldSums(context.Context, []string) (sums []outage.Sum, answered []string) {
 	for name := range l.cluster.killed.Range {
@@ -120,13 +125,13 @@ func (l link) HeldSums(context.Context, []string) (sums []outage.Sum, answered [
 	return nil, append(answered, l.cluster.regionNames()...)
 }
 
-func (l link) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+func (l link) SyncQuotas(ctx context.Context, timing report.Timing, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	results, err := callRegion(ctx, l, region, func(n *regional.Limiter) ([]report.Result[quota.Record], error) {
 		sent := make([]quota.Usage, len(usage))
 		for i, u := range usage {
 			sent[i] = sentUsage(u)
 		}
-		return n.Calls.SyncQuotas(ctx, sent), nil
+		return n.Calls.SyncQuotas(ctx, timing, sent), nil
 	})
 	if err != nil {
 		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))
@@ -331,36 +336,36 @@ func (c connection) CorrectRecord(ctx context.Context, correction quota.Correcti
 	return c.redis.store().CorrectRecord(ctx, correction)
 }
 
-func (c connection) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+func (c connection) ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error {
 	if c.refused() {
 		return errRefused
 	}
-	return c.redis.store().ScanRecords(ctx, visit)
+	return c.redis.store().ScanRecords(ctx, timing, visit)
 }
 
 func allRefused[T any](n int) []report.Result[T] {
 	return slices.Repeat([]report.Result[T]{{Err: errRefused}}, n)
 }
 
-func (c connection) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
+func (c connection) Read(ctx context.Context, timing report.Timing, accounts []quota.Account) []report.Result[quota.Copy] {
 	if c.refused() {
 		return allRefused[quota.Copy](len(accounts))
 	}
-	return c.batches().Read(ctx, accounts)
+	return c.batches().Read(ctx, timing, accounts)
 }
 
-func (c connection) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+func (c connection) Mark(ctx context.Context, timing report.Timing, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	if c.refused() {
 		return allRefused[bool](len(sent))
 	}
-	return c.batches().Mark(ctx, by, sent)
+	return c.batches().Mark(ctx, timing, by, sent)
 }
 
-func (c connection) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+func (c connection) Update(ctx context.Context, timing report.Timing, updates []quota.Update) []report.Result[quota.Copy] {
 	if c.refused() {
 		return allRefused[quota.Copy](len(updates))
 	}
-	return c.batches().Update(ctx, updates)
+	return c.batches().Update(ctx, timing, updates)
 }
 
 // homes is a connection for the buckets that can overdraw.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -27,7 +28,7 @@ func TestSmallUsageReachesAnotherRegionOnlyWithoutTheLedger(t *testing.T) {
 	eachPair(t, func(t *testing.T, l *life, first, second string) {
 		known := func() (used []int64) {
 			for _, region := range []string{first, second} {
-				l.must(l.cluster.region(region).redis.store().ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+				l.must(l.cluster.region(region).redis.store().ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) { used = append(used, c.Record.Used()) }))
 			}
 			return used
 		}

@@ -363,11 +363,11 @@ func (c podRedis) LendTracked(ctx context.Context, l quota.Loan, tracking quota.
 	return c.shared.server.Store.LendTracked(ctx, l, tracking, tally)
 }
 
-func (c podRedis) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+func (c podRedis) ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error {
 	if c.shared.scansFail.Load() {
 		return errRefused
 	}
-	return c.connection.ScanRecords(ctx, visit)
+	return c.connection.ScanRecords(ctx, timing, visit)
 }
 
 func (c podRedis) lives(ctx context.Context) report.Lives {

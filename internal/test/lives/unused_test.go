@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -42,7 +43,7 @@ func TestRecordsOfDeniedKeysExpireUnlessTheyAreAdmittedLater(t *testing.T) {
 
 				for region, r := range s.redis {
 					var used []int64
-					require.NoError(s.t, r.store().ScanRecords(s.t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+					require.NoError(s.t, r.store().ScanRecords(s.t.Context(), report.AtOnce, func(c quota.Copy) { used = append(used, c.Record.Used()) }))
 					assert.Equal(s.t, slices.Repeat([]int64{1}, 7), used, region)
 				}
 			})

@@ -100,7 +100,7 @@ func (s countedStore) UpdateRecord(ctx context.Context, u quota.Update) (quota.C
 }
 
 // ScanRecords finds nothing. No job of a sample is lost, and the work of a scan does not depend on the checks.
-func (countedStore) ScanRecords(context.Context, func(quota.Copy)) error { return nil }
+func (countedStore) ScanRecords(context.Context, report.Timing, func(quota.Copy)) error { return nil }
 
 type countedHomes struct {
 	home.Store
@@ -122,19 +122,19 @@ type countedReports struct {
 	counted *counters
 }
 
-func (s countedReports) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
+func (s countedReports) Read(ctx context.Context, timing report.Timing, accounts []quota.Account) []report.Result[quota.Copy] {
 	s.counted.add(&s.counted.reports, Cost{RedisTime: recordRead * float64(len(accounts))})
-	return s.Store.Read(ctx, accounts)
+	return s.Store.Read(ctx, timing, accounts)
 }
 
-func (s countedReports) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+func (s countedReports) Mark(ctx context.Context, timing report.Timing, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	s.counted.add(&s.counted.reports, Cost{LaterScripts: float64(len(sent)), RedisTime: recordMark * float64(len(sent))})
-	return s.Store.Mark(ctx, by, sent)
+	return s.Store.Mark(ctx, timing, by, sent)
 }
 
-func (s countedReports) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+func (s countedReports) Update(ctx context.Context, timing report.Timing, updates []quota.Update) []report.Result[quota.Copy] {
 	s.counted.add(&s.counted.checks, Cost{LaterScripts: float64(len(updates)), RedisTime: recordUpdate * float64(len(updates))})
-	return s.Store.Update(ctx, updates)
+	return s.Store.Update(ctx, timing, updates)
 }
 
 type countedRows struct {

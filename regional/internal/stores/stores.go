@@ -58,7 +58,7 @@ func (rs *Regions) Take(ctx context.Context, region string, entries ...quota.Ent
 		return rs.Peers.Take(ctx, region, entries)
 	}
 
-	results, err := rs.Store.Take(take.Divisible(ctx), entries)
+	results, err := rs.Store.Take(ctx, entries)
 	return results[0], err
 }
 

@@ -30,14 +30,14 @@ type ledger struct {
 	records map[string]quota.Record
 }
 
-func (l *ledger) ReportUsage(_ context.Context, usage []quota.Usage) (records []quota.Record, err error) {
+func (l *ledger) ReportUsage(_ context.Context, _ report.Timing, usage []quota.Usage) (records []quota.Record, others int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, u := range usage {
 		l.records[u.Account.Key] = l.records[u.Account.Key].Merge(u.Record)
 		records = append(records, l.records[u.Account.Key])
 	}
-	return records, nil
+	return records, 0, nil
 }
 
 func (l *ledger) used() (used int) {
@@ -110,7 +110,7 @@ func TestAMigratingSlotIsDecidedAndReported(t *testing.T) {
 	assert.Equal(t, 8, l.used(), "records on both servers of the open slot")
 
 	var once sync.Once
-	err = store.ScanRecords(t.Context(), func(quota.Copy) {
+	err = store.ScanRecords(t.Context(), report.AtOnce, func(quota.Copy) {
 		once.Do(func() {
 			for _, i := range []int{from, to} {
 				_, _ = c.Do(t.Context(), i, "CLUSTER", "SETSLOT", slot, "STABLE")

@@ -20,21 +20,21 @@ type Backend interface {
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
 	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
-	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
+	ScanRecords(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error
 }
 
 // Peers reaches the copies of other regions.
 type Peers interface {
-	// SyncQuota can share a request with other calls.
-	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
+	// SyncQuotaInBatch waits up to patience for other calls to share its request.
+	SyncQuotaInBatch(ctx context.Context, region string, u quota.Usage, patience time.Duration) (quota.Record, error)
 	// SyncQuotas sends a request of its own, and returns a result for each record.
-	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
+	SyncQuotas(ctx context.Context, timing report.Timing, region string, usage []quota.Usage) []report.Result[quota.Record]
 }
 
 // LedgerClient reaches the durable copies.
 type LedgerClient interface {
 	report.Safeguards
-	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+	ReportUsage(ctx context.Context, timing report.Timing, usage []quota.Usage) (records []quota.Record, others int64, err error)
 }
 
 // Config holds the dependencies of All.

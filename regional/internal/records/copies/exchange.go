@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -17,6 +16,15 @@ const syncRetryPause = 50 * time.Millisecond
 // watchEvery separates the reads by which a node notices that a silent region is back, and is their timeout.
 const watchEvery = 3 * time.Second
 
+// SyncOptions says how long a sync may take.
+type SyncOptions struct {
+	Timeout time.Duration
+	// Timing applies to the other region's store.
+	Timing report.Timing
+	// Patience is how long a single record may wait for other calls to share its request.
+	Patience time.Duration
+}
+
 // Exchanged is a record merged with the replies of all other regions, except the missing ones.
 type Exchanged struct {
 	Merged  quota.Record
@@ -25,7 +33,7 @@ type Exchanged struct {
 
 // Exchange sends records to all other regions and merges their replies into them. It does not wait
 // for regions that failed their last sync, but still calls them, to learn when they are back.
-func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ...quota.Usage) []Exchanged {
+func (rs *Regions) Exchange(ctx context.Context, o SyncOptions, usage ...quota.Usage) []Exchanged {
 	type reply struct {
 		region    string
 		perRecord []report.Result[quota.Record]
@@ -43,7 +51,7 @@ func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ..
 	awaited := slices.DeleteFunc(slices.Clone(others), rs.IsSilent)
 	replies := make(chan reply, len(others))
 	for _, region := range others {
-		rs.work.Go(func() { replies <- reply{region, rs.SyncWith(context.WithoutCancel(ctx), region, usage, timeout)} })
+		rs.work.Go(func() { replies <- reply{region, rs.SyncWith(context.WithoutCancel(ctx), region, usage, o)} })
 	}
 
 	for len(awaited) > 0 {
@@ -65,7 +73,7 @@ func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ..
 // SyncWith returns a region's result for each record. It repeats the call until the region takes any, so that
 // one failed shard does not hold back the others, and notes what that shows. A silent region gets one call at a time.
 // A recovering one gets a single attempt, because checks wait for it, and it may still refuse every write.
-func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Usage, timeout time.Duration) []report.Result[quota.Record] {
+func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Usage, o SyncOptions) []report.Result[quota.Record] {
 	began := time.Now()
 	health := &rs.self.Health(region).Records
 	if health.Silent() {
@@ -79,8 +87,8 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 	if health.Recovering() {
 		send = tryOnce
 	}
-	reply, err := send(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
-		reply := rs.sync(ctx, region, usage)
+	reply, err := send(ctx, o.Timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
+		reply := rs.sync(ctx, region, usage, o)
 		if slices.ContainsFunc(reply, func(one report.Result[quota.Record]) bool { return one.Err == nil }) {
 			return reply, nil
 		}
@@ -95,7 +103,7 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 		return reply
 	}
 
-	health.NoteRoundTrip(time.Since(began), batch.Patience(ctx) > 0)
+	health.NoteRoundTrip(time.Since(began), o.Patience > 0)
 	if tookUsage(usage, reply) {
 		health.NoteStored()
 	} else {
@@ -137,17 +145,17 @@ func (rs *Regions) canRead(region string, account quota.Account) bool {
 	ctx, cancel := context.WithTimeout(rs.work.Context(), watchEvery)
 	defer cancel()
 
-	_, err := rs.peers.SyncQuota(ctx, region, quota.Usage{Account: account})
+	_, err := rs.peers.SyncQuotaInBatch(ctx, region, quota.Usage{Account: account}, 0)
 	rs.metrics.Asked(region, err)
 	return err == nil
 }
 
-func (rs *Regions) sync(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+func (rs *Regions) sync(ctx context.Context, region string, usage []quota.Usage, o SyncOptions) []report.Result[quota.Record] {
 	if len(usage) > 1 {
-		return rs.peers.SyncQuotas(ctx, region, usage)
+		return rs.peers.SyncQuotas(ctx, o.Timing, region, usage)
 	}
 
-	record, err := rs.peers.SyncQuota(ctx, region, usage[0])
+	record, err := rs.peers.SyncQuotaInBatch(ctx, region, usage[0], o.Patience)
 	return []report.Result[quota.Record]{{Value: record, Err: err}}
 }
 

@@ -63,7 +63,7 @@ func (l *Ledger) closingTimeout() time.Duration {
 }
 
 // Report returns one compared record for each usage, or none and an error.
-func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.Duration) ([]quota.Record, error) {
+func (l *Ledger) Report(ctx context.Context, timing report.Timing, usage []quota.Usage, timeout time.Duration) ([]quota.Record, error) {
 	calling, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(l.work.Context(), func() {
@@ -75,9 +75,8 @@ func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.D
 
 	began := time.Now()
 	replies := l.replies.Load()
-	counting, others := report.CountOthers(calling)
-	records, err := l.client.ReportUsage(counting, usage)
-	l.pace.adapt(sentReport{began: began, records: len(usage), others: others.Load(), failed: err != nil})
+	records, others, err := l.client.ReportUsage(calling, timing, usage)
+	l.pace.adapt(sentReport{began: began, records: len(usage), others: others, failed: err != nil})
 	if err == nil && len(records) != len(usage) {
 		err = fmt.Errorf("the ledger returned %d records for %d", len(records), len(usage))
 	}
@@ -160,7 +159,7 @@ func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (record quota.Reco
 	}
 	defer func() { <-l.reads }()
 
-	records, err := l.client.ReportUsage(report.ForCheck(ctx), []quota.Usage{u})
+	records, _, err := l.client.ReportUsage(report.ForCheck(ctx), report.AtOnce, []quota.Usage{u})
 	if err != nil || len(records) != 1 {
 		return record, false
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/ledger"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -54,8 +55,8 @@ type reporter struct {
 	client *ledger.Client
 }
 
-func (r reporter) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
-	return r.client.ReportUsage(ctx, batch)
+func (r reporter) ReportUsage(ctx context.Context, timing report.Timing, batch []quota.Usage) ([]quota.Record, int64, error) {
+	return r.client.ReportUsage(ctx, timing, batch)
 }
 
 func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
@@ -97,7 +98,7 @@ func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
 						smallest := l.ReportSize()
 						var err error
 						for i := range 4 {
-							_, err = l.Report(t.Context(), batch[:l.ReportSize()], copies.ReportTimeout)
+							_, err = l.Report(t.Context(), report.AtOnce, batch[:l.ReportSize()], copies.ReportTimeout)
 							if i > 0 {
 								smallest = min(smallest, l.ReportSize())
 							}

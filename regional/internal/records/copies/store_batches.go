@@ -23,42 +23,42 @@ const (
 )
 
 // Read returns the copies of some records.
-func (s *Store) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
-	return s.batches.Read(ctx, accounts)
+func (s *Store) Read(ctx context.Context, timing report.Timing, accounts []quota.Account) []report.Result[quota.Copy] {
+	return s.batches.Read(ctx, timing, accounts)
 }
 
 // Mark notes what a receiver has, and reports which records have changed since.
-func (s *Store) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
-	return s.batches.Mark(ctx, by, sent)
+func (s *Store) Mark(ctx context.Context, timing report.Timing, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+	return s.batches.Mark(ctx, timing, by, sent)
 }
 
 // Scan visits all records, possibly from several goroutines.
-func (s *Store) Scan(ctx context.Context, visit func(quota.Copy)) error {
-	return s.backend.ScanRecords(ctx, visit)
+func (s *Store) Scan(ctx context.Context, timing report.Timing, visit func(quota.Copy)) error {
+	return s.backend.ScanRecords(ctx, timing, visit)
 }
 
 // UpdateAll applies many updates that return no units.
-func (s *Store) UpdateAll(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+func (s *Store) UpdateAll(ctx context.Context, timing report.Timing, updates []quota.Update) []report.Result[quota.Copy] {
 	if len(updates) <= 1 {
-		return oneByOne{s}.Update(ctx, updates)
+		return oneByOne{s}.Update(ctx, timing, updates)
 	}
 
 	turns := s.spreadUpdates
-	if !report.Spreads(ctx) || len(turns) == cap(turns) {
-		ctx = report.WithSpread(ctx, false)
+	if timing != report.Spread || len(turns) == cap(turns) {
+		timing = report.AtOnce
 		turns = s.bulkUpdates
 	}
 	select {
 	case turns <- struct{}{}:
 	case <-time.After(bulkWait):
-		return oneByOne{s}.Update(ctx, updates)
+		return oneByOne{s}.Update(ctx, timing, updates)
 	}
 	defer func() { <-turns }()
 
 	for i := range updates {
 		s.complete(&updates[i])
 	}
-	return s.batches.Update(ctx, updates)
+	return s.batches.Update(ctx, timing, updates)
 }
 
 // Attribute tells the store whose usage another region's charge is. The charges of a record share
@@ -74,7 +74,7 @@ func (s *Store) Attribute(account quota.Account, marks mark.Update) {
 
 // storeAttributions ignores a failure, which affects only the next minute's overdraft.
 func (s *Store) storeAttributions(updates map[string]quota.Update) {
-	oneByOne{s}.Update(context.Background(), slices.Collect(maps.Values(updates)))
+	oneByOne{s}.Update(context.Background(), report.AtOnce, slices.Collect(maps.Values(updates)))
 }
 
 // Acknowledgement returns the update that merges a receiver's reply, and notes which version the receiver has.
@@ -96,7 +96,7 @@ func ChangedAfter(by report.Receiver, stored report.Result[quota.Copy]) report.R
 // oneByOne is the report.Store of a store that has none.
 type oneByOne struct{ store *Store }
 
-func (s oneByOne) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
+func (s oneByOne) Read(ctx context.Context, _ report.Timing, accounts []quota.Account) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(accounts))
 	background.Parallel(accounts, func(i int, a quota.Account) {
 		results[i].Value, results[i].Err = s.store.Update(ctx, quota.Update{Account: a})
@@ -104,7 +104,7 @@ func (s oneByOne) Read(ctx context.Context, accounts []quota.Account) []report.R
 	return results
 }
 
-func (s oneByOne) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+func (s oneByOne) Mark(ctx context.Context, _ report.Timing, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	results := make([]report.Result[bool], len(sent))
 	background.Parallel(sent, func(i int, one report.Sent) {
 		c, err := s.store.Update(ctx, Acknowledgement(by, one, quota.Record{}))
@@ -113,7 +113,7 @@ func (s oneByOne) Mark(ctx context.Context, by report.Receiver, sent []report.Se
 	return results
 }
 
-func (s oneByOne) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+func (s oneByOne) Update(ctx context.Context, _ report.Timing, updates []quota.Update) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(updates))
 	background.Parallel(updates, func(i int, u quota.Update) { results[i].Value, results[i].Err = s.store.Update(ctx, u) })
 	return results

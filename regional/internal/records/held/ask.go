@@ -98,7 +98,7 @@ func (hd *Holder) askAll(open map[*known.HeldRecord]*question) {
 			}
 		}
 
-		unanswered := hd.handToLedger(ctx, hd.handToRegions(ctx, snapshots...), cluster.PeerTimeout(nil))
+		unanswered := hd.handToLedger(ctx, report.AtOnce, hd.handToRegions(ctx, snapshots...), cluster.PeerTimeout(nil))
 		for i, h := range records {
 			open[h].answered = !slices.Contains(unanswered, snapshots[i])
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/known"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 	"github.com/weirhq/weir/regional/internal/records/spread"
@@ -24,7 +25,7 @@ const (
 )
 
 // replay gives the store what it missed. While it is still down, changes go to the other copies.
-func (hd *Holder) replay(ctx context.Context, jobs []queue.Job) {
+func (hd *Holder) replay(ctx context.Context, timing report.Timing, jobs []queue.Job) {
 	unreported := make([]*known.Snapshot, len(jobs))
 	background.Parallel(jobs, func(i int, j queue.Job) {
 		h := hd.known.Held.Find(j.Account.Key)
@@ -45,7 +46,7 @@ func (hd *Holder) replay(ctx context.Context, jobs []queue.Job) {
 	})
 
 	unreported = slices.DeleteFunc(unreported, func(s *known.Snapshot) bool { return s == nil })
-	hd.handToLedger(ctx, unreported, queue.DrainTime/2)
+	hd.handToLedger(ctx, timing, unreported, queue.DrainTime/2)
 }
 
 // release merges a held record into the store, and returns the store's copy.
@@ -82,7 +83,7 @@ func (hd *Holder) handToRegions(ctx context.Context, snapshots ...*known.Snapsho
 	}
 
 	others := len(hd.copies.Regions.All()) - 1
-	replies := hd.copies.Regions.Exchange(ctx, cluster.PeerTimeout(nil), usage...)
+	replies := hd.copies.Regions.Exchange(ctx, copies.SyncOptions{Timeout: cluster.PeerTimeout(nil)}, usage...)
 	for i, s := range snapshots {
 		if reply := &replies[i]; len(reply.Missing) >= others || !s.Handed(report.Regions, reply.Merged, hd.copies.Ledger.Answers()) {
 			unanswered = append(unanswered, s)
@@ -92,7 +93,7 @@ func (hd *Holder) handToRegions(ctx context.Context, snapshots ...*known.Snapsho
 }
 
 // handToLedger is handToRegions for the ledger.
-func (hd *Holder) handToLedger(ctx context.Context, snapshots []*known.Snapshot, timeout time.Duration) (unanswered []*known.Snapshot) {
+func (hd *Holder) handToLedger(ctx context.Context, timing report.Timing, snapshots []*known.Snapshot, timeout time.Duration) (unanswered []*known.Snapshot) {
 	if len(snapshots) == 0 || !hd.copies.Ledger.Exists() {
 		return snapshots
 	}
@@ -101,7 +102,7 @@ func (hd *Holder) handToLedger(ctx context.Context, snapshots []*known.Snapshot,
 	for i, s := range snapshots {
 		usage[i] = queue.UsageOf(s.Account, s.Record)
 	}
-	replies, err := hd.copies.Ledger.Report(ctx, usage, timeout)
+	replies, err := hd.copies.Ledger.Report(ctx, timing, usage, timeout)
 	if err != nil {
 		return snapshots
 	}

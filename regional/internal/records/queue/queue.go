@@ -33,7 +33,7 @@ const (
 type Queue struct {
 	Work    *background.Group
 	Dropped func(*Job)
-	Run     func(context.Context, []Job)
+	Run     func(context.Context, report.Timing, []Job)
 	Delay   time.Duration
 	// Early is how long before its time a delayed job may join a batch.
 	Early time.Duration
@@ -153,7 +153,12 @@ func (q *Queue) serve() {
 				workers.Go(func() error {
 					defer background.Recover()
 					defer finished()
-					q.Run(report.WithSpread(context.Background(), !closing && q.hasTime(jobs)), jobs)
+
+					timing := report.AtOnce
+					if !closing && q.hasTime(jobs) {
+						timing = report.Spread
+					}
+					q.Run(context.Background(), timing, jobs)
 					return nil
 				})
 			}

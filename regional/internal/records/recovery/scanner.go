@@ -69,10 +69,15 @@ func (sc *Scanner) scanIfDue() {
 		return
 	}
 
-	ctx := report.WithSpread(sc.work.Context(), precaution)
+	timing := report.AtOnce
+	if precaution {
+		timing = report.Spread
+	}
+
+	ctx := sc.work.Context()
 	began := time.Now()
 	pace := &scanPace{canWait: sc.copies.Ledger.ScanCanWait}
-	switch kept, err := sc.scan(ctx, pace); {
+	switch kept, err := sc.scan(ctx, timing, pace); {
 	case err != nil && ctx.Err() == nil:
 		message := "cannot scan Redis for unreported usage; the scan will be repeated"
 		if strings.Contains(err.Error(), "NOPERM") {
@@ -103,7 +108,7 @@ func (p *scanPace) afterRecord(ctx context.Context) {
 }
 
 // scan reports whether the node had room for all that it found.
-func (sc *Scanner) scan(ctx context.Context, pace *scanPace) (kept bool, err error) {
+func (sc *Scanner) scan(ctx context.Context, timing report.Timing, pace *scanPace) (kept bool, err error) {
 	var large []report.LargeRecord
 	defer sc.large.Store(&large)
 
@@ -123,8 +128,8 @@ func (sc *Scanner) scan(ctx context.Context, pace *scanPace) (kept bool, err err
 	}
 
 	kept = true
-	err = sc.sweep(ctx, sc.copies.Ledger.ReportSize, wanted, func(ctx context.Context, found []quota.Copy) error {
-		kept = sc.spreader.TakeOver(ctx, found) && kept
+	err = sc.sweep(ctx, timing, sc.copies.Ledger.ReportSize, wanted, func(ctx context.Context, found []quota.Copy) error {
+		kept = sc.spreader.TakeOver(ctx, timing, found) && kept
 		return nil
 	})
 	return kept, err
@@ -135,7 +140,7 @@ func (sc *Scanner) Flush(ctx context.Context) error {
 	wanted := func(c *quota.Copy) bool {
 		return sc.spreader.StateOf(c) != spread.Spread || spread.MayBeRoutine(&c.Record)
 	}
-	return sc.sweep(ctx, queue.Fixed(spread.SyncBatch), wanted, sc.spreader.Flush)
+	return sc.sweep(ctx, report.AtOnce, queue.Fixed(spread.SyncBatch), wanted, sc.spreader.Flush)
 }
 
 // ReportAll sends every record in the region's store to the ledger, at the rate of a scan.
@@ -143,18 +148,18 @@ func (sc *Scanner) ReportAll(ctx context.Context) error {
 	if !sc.copies.Ledger.Exists() {
 		return nil
 	}
-	return sc.sweep(ctx, sc.copies.Ledger.ReportSize, func(c *quota.Copy) bool { return !c.Record.Empty() }, sc.spreader.ReportAgain)
+	return sc.sweep(ctx, report.AtOnce, sc.copies.Ledger.ReportSize, func(c *quota.Copy) bool { return !c.Record.Empty() }, sc.spreader.ReportAgain)
 }
 
 // sweep scans the store and passes the wanted records on in batches, one at a time. It stops at the first error.
-func (sc *Scanner) sweep(ctx context.Context, size func() int, wanted func(*quota.Copy) bool, send func(context.Context, []quota.Copy) error) error {
+func (sc *Scanner) sweep(ctx context.Context, timing report.Timing, size func() int, wanted func(*quota.Copy) bool, send func(context.Context, []quota.Copy) error) error {
 	scanning, stop := context.WithCancel(ctx)
 	defer stop()
 
 	var mu sync.Mutex
 	var found []quota.Copy
 	var failure error
-	err := sc.copies.Store.Scan(scanning, func(c quota.Copy) {
+	err := sc.copies.Store.Scan(scanning, timing, func(c quota.Copy) {
 		mu.Lock()
 		defer mu.Unlock()
 		if failure != nil || !wanted(&c) {

@@ -189,7 +189,7 @@ func (w *Watcher) eachStored(ctx context.Context, remembered []known.Seen, visit
 		accounts[i] = remembered[i].Account
 	}
 
-	for i, stored := range w.store.Read(context.WithoutCancel(ctx), accounts) {
+	for i, stored := range w.store.Read(context.WithoutCancel(ctx), report.AtOnce, accounts) {
 		if at, expires := accounts[i].Expires(); !expires || time.Now().Before(at) {
 			visit(&remembered[i], &stored)
 		}

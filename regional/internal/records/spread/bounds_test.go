@@ -35,7 +35,7 @@ func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 			return m.GetCounter().GetValue()
 		}
 		var ran atomic.Int64
-		k.Spreader.Syncs().Run = func(_ context.Context, jobs []queue.Job) { ran.Add(int64(len(jobs))) }
+		k.Spreader.Syncs().Run = func(_ context.Context, _ report.Timing, jobs []queue.Job) { ran.Add(int64(len(jobs))) }
 		for i := range 25_010 {
 			k.Spreader.Syncs().Retry(queue.Job{Usage: quota.Usage{Account: quota.Account{Key: "old" + strconv.Itoa(i)}}})
 		}
@@ -53,7 +53,7 @@ func TestTheBacklogIsBoundedAndKnowsWhatItDropped(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		k := idleKeeper()
 		defer k.work.Close()
-		k.Spreader.Routines().Run = func(context.Context, []queue.Job) {}
+		k.Spreader.Routines().Run = func(context.Context, report.Timing, []queue.Job) {}
 		began := time.Now()
 		for i := range report.MaxQueued + 10 {
 			if i == report.MaxQueued {
@@ -73,7 +73,7 @@ func TestABusyQueueSpreadsItsBatches(t *testing.T) {
 			defer k.work.Close()
 			var ran, batches atomic.Int64
 			k.Spreader.Routines().Batch = queue.Fixed(500)
-			k.Spreader.Routines().Run = func(_ context.Context, jobs []queue.Job) {
+			k.Spreader.Routines().Run = func(_ context.Context, _ report.Timing, jobs []queue.Job) {
 				assert.LessOrEqual(t, len(jobs), c.largest)
 				ran.Add(int64(len(jobs)))
 				batches.Add(1)
@@ -112,7 +112,7 @@ func stalledKeeper() *keeper {
 	k := idleKeeper()
 	for _, q := range append(k.Spreader.WithRecords(), k.Spreader.Routines()) {
 		q.Delay = time.Hour
-		q.Run = func(context.Context, []queue.Job) {}
+		q.Run = func(context.Context, report.Timing, []queue.Job) {}
 	}
 	return k
 }
@@ -168,8 +168,8 @@ func TestFullQueuesAndHeldUsageTakeUnderAThirdOfTheMemoryLimit(t *testing.T) {
 
 type unusedLedger struct{ report.NoSafeguards }
 
-func (unusedLedger) ReportUsage(context.Context, []quota.Usage) ([]quota.Record, error) {
-	return nil, quota.ErrUnavailable
+func (unusedLedger) ReportUsage(context.Context, report.Timing, []quota.Usage) ([]quota.Record, int64, error) {
+	return nil, 0, quota.ErrUnavailable
 }
 
 type alone struct{ cluster.View }
@@ -226,7 +226,7 @@ func TestTheBacklogSeesOldUsageBehindNew(t *testing.T) {
 		k := idleKeeper()
 		old := time.Now().Add(-20 * time.Second)
 		defer k.work.Close()
-		k.Spreader.Routines().Run = func(context.Context, []queue.Job) {}
+		k.Spreader.Routines().Run = func(context.Context, report.Timing, []queue.Job) {}
 		k.Spreader.QueueSince(quota.Account{Key: "new"}, spread.Routine, time.Now())
 		k.Spreader.QueueSince(quota.Account{Key: "changed during a slow report"}, spread.Routine, old)
 		assert.Equal(t, old, k.Backlog().Queued)

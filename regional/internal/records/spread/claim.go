@@ -46,7 +46,7 @@ func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, ve
 
 // withoutSucceeded leaves out the retries for a silent region whose records have changed again. The job of the later
 // change retries them, and every node would otherwise come to retry every record. Each retry is read only once.
-func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest []queue.Job) {
+func (s *Spreader) withoutSucceeded(ctx context.Context, timing report.Timing, jobs []queue.Job) (rest []queue.Job) {
 	isRetry := func(j queue.Job) bool { return j.Reported && !j.NewTerms && j.Version.Writer != "" }
 	if !slices.ContainsFunc(jobs, isRetry) {
 		return jobs
@@ -61,7 +61,7 @@ func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest
 		}
 	}
 
-	for i, stored := range s.read(ctx, retries) {
+	for i, stored := range s.read(ctx, timing, retries) {
 		j := retries[i]
 		if c := &stored.Value; j.IsBehind(c) && !report.IsRoutine(&c.Record, c.Marks, s.self.Region) {
 			s.missedSince.CompareAndSwap(nil, new(j.MissedSince))

@@ -9,14 +9,14 @@ import (
 )
 
 // Receive merges the records of another region into this one's copies, and returns the results.
-func (s *Spreader) Receive(ctx context.Context, usage []quota.Usage) []report.Result[quota.Record] {
+func (s *Spreader) Receive(ctx context.Context, timing report.Timing, usage []quota.Usage) []report.Result[quota.Record] {
 	updates := make([]quota.Update, len(usage))
 	for i := range usage {
 		u := &usage[i]
 		updates[i] = quota.Update{Account: u.Account, Merge: u.Record}
 		updates[i].Merge.Compared = u.Record.Compared && !s.lostWriter(&u.Record, "")
 	}
-	stored := s.store.UpdateAll(ctx, updates)
+	stored := s.store.UpdateAll(ctx, timing, updates)
 
 	var lost []*report.Result[quota.Copy]
 	for i := range stored {

@@ -48,13 +48,13 @@ func (s *Spreader) reportHeldDenial(j queue.Job) {
 	}
 }
 
-func (s *Spreader) runReports(ctx context.Context, jobs []queue.Job) {
-	due := s.renew(ctx, jobs)
+func (s *Spreader) runReports(ctx context.Context, timing report.Timing, jobs []queue.Job) {
+	due := s.renew(ctx, timing, jobs)
 	if len(due) == 0 {
 		return
 	}
 
-	failed, _ := s.sendReports(ctx, due)
+	failed, _ := s.sendReports(ctx, timing, due)
 	for _, j := range failed {
 		j.OnlyCounts = false // the mark may be its own, whose reply it has missed
 		s.reports.Retry(j)
@@ -64,7 +64,7 @@ func (s *Spreader) runReports(ctx context.Context, jobs []queue.Job) {
 // renew lets one report of a record serve the region. Claims rotate, so several nodes hold one:
 // the first that is due takes the store's latest counts, and the others are left out.
 // Until then, each node keeps what it has read, which no failure of the store can take.
-func (s *Spreader) renew(ctx context.Context, jobs []queue.Job) (due []queue.Job) {
+func (s *Spreader) renew(ctx context.Context, timing report.Timing, jobs []queue.Job) (due []queue.Job) {
 	var shared []queue.Job
 	for i := range jobs {
 		if jobs[i].OnlyCounts {
@@ -74,7 +74,7 @@ func (s *Spreader) renew(ctx context.Context, jobs []queue.Job) (due []queue.Job
 		}
 	}
 
-	for i, stored := range s.read(ctx, shared) {
+	for i, stored := range s.read(ctx, timing, shared) {
 		switch j := &shared[i]; {
 		case stored.Err != nil:
 			due = append(due, *j)
@@ -86,7 +86,7 @@ func (s *Spreader) renew(ctx context.Context, jobs []queue.Job) (due []queue.Job
 }
 
 // sendReports sends records to the ledger and merges its replies, which restores a region that lost its data.
-func (s *Spreader) sendReports(ctx context.Context, jobs []queue.Job) (failed []queue.Job, err error) {
+func (s *Spreader) sendReports(ctx context.Context, timing report.Timing, jobs []queue.Job) (failed []queue.Job, err error) {
 	usage := make([]quota.Usage, len(jobs))
 	for i := range jobs {
 		usage[i] = jobs[i].Usage
@@ -95,12 +95,12 @@ func (s *Spreader) sendReports(ctx context.Context, jobs []queue.Job) (failed []
 		}
 	}
 
-	replies, err := s.ledger.Report(ctx, usage, copies.ReportTimeout)
+	replies, err := s.ledger.Report(ctx, timing, usage, copies.ReportTimeout)
 	if err != nil {
 		return jobs, err
 	}
 
-	errs := s.acknowledge(ctx, report.Ledger, jobs, replies)
+	errs := s.acknowledge(ctx, timing, report.Ledger, jobs, replies)
 	for i, err := range errs {
 		if err != nil {
 			failed = append(failed, jobs[i])
@@ -112,7 +112,7 @@ func (s *Spreader) sendReports(ctx context.Context, jobs []queue.Job) (failed []
 }
 
 // acknowledge notes in the store that a receiver has the jobs' versions, and merges those of its replies that hold news.
-func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []queue.Job, replies []quota.Record) []error {
+func (s *Spreader) acknowledge(ctx context.Context, timing report.Timing, by report.Receiver, jobs []queue.Job, replies []quota.Record) []error {
 	var merged, marked []int
 	for i := range jobs {
 		if sent := &jobs[i].Record; report.Adds(&replies[i], sent) || (replies[i].Compared && !sent.Compared) {
@@ -132,10 +132,10 @@ func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []q
 	}
 
 	changed := make([]report.Result[bool], len(jobs))
-	for n, result := range s.store.Mark(ctx, by, marks) {
+	for n, result := range s.store.Mark(ctx, timing, by, marks) {
 		changed[marked[n]] = result
 	}
-	for n, stored := range s.store.UpdateAll(ctx, updates) {
+	for n, stored := range s.store.UpdateAll(ctx, timing, updates) {
 		i := merged[n]
 		changed[i] = copies.ChangedAfter(by, stored)
 

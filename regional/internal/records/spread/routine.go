@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
@@ -57,18 +57,18 @@ func MayBeRoutine(r *quota.Record) bool {
 	return only && r.Total().Spent > r.Agreed
 }
 
-func (s *Spreader) read(ctx context.Context, jobs []queue.Job) []report.Result[quota.Copy] {
+func (s *Spreader) read(ctx context.Context, timing report.Timing, jobs []queue.Job) []report.Result[quota.Copy] {
 	accounts := make([]quota.Account, len(jobs))
 	for i := range jobs {
 		accounts[i] = jobs[i].Account
 	}
-	return s.store.Read(ctx, accounts)
+	return s.store.Read(ctx, timing, accounts)
 }
 
 // runRoutine reads the records of routine jobs, and delivers those that still are routine.
-func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
-	s.handBack(ctx, jobs)
-	stored := s.read(ctx, jobs)
+func (s *Spreader) runRoutine(ctx context.Context, timing report.Timing, jobs []queue.Job) {
+	s.handBack(ctx, timing, jobs)
+	stored := s.read(ctx, timing, jobs)
 	s.known.Recent.Compare(stored)
 
 	due := make([]queue.Job, 0, len(jobs))
@@ -93,11 +93,11 @@ func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
 			due = append(due, unmarkedJob(c, j.Created))
 		}
 	}
-	s.deliver(ctx, due)
+	s.deliver(ctx, timing, due)
 }
 
 // handBack has the other nodes queue the records that keep changing while this one stops.
-func (s *Spreader) handBack(ctx context.Context, jobs []queue.Job) {
+func (s *Spreader) handBack(ctx context.Context, timing report.Timing, jobs []queue.Job) {
 	var updates []quota.Update
 	for i := range jobs {
 		if jobs[i].Last {
@@ -105,7 +105,7 @@ func (s *Spreader) handBack(ctx context.Context, jobs []queue.Job) {
 		}
 	}
 
-	for _, stored := range s.store.UpdateAll(ctx, updates) {
+	for _, stored := range s.store.UpdateAll(ctx, timing, updates) {
 		if stored.Err != nil {
 			s.known.Backlog.Drop(time.Now())
 		}
@@ -125,11 +125,11 @@ func unmarkedJob(c *quota.Copy, created time.Time) queue.Job {
 
 // deliver gives routine usage to the ledger. If that fails, the usage is backed up and
 // waits with the other reports. It reports whether all of it has arrived or waits.
-func (s *Spreader) deliver(ctx context.Context, jobs []queue.Job) (kept bool) {
+func (s *Spreader) deliver(ctx context.Context, timing report.Timing, jobs []queue.Job) (kept bool) {
 	if len(jobs) > 0 && s.ledger.Answers() {
-		jobs, _ = s.sendReports(ctx, jobs)
+		jobs, _ = s.sendReports(ctx, timing, jobs)
 	}
-	s.backUp(ctx, jobs)
+	s.backUp(ctx, timing, jobs)
 
 	kept = true
 	if s.ledger.Exists() {
@@ -141,22 +141,22 @@ func (s *Spreader) deliver(ctx context.Context, jobs []queue.Job) (kept bool) {
 }
 
 // backUpOverdue backs up the records without a bound that the ledger has not taken in time.
-func (s *Spreader) backUpOverdue(ctx context.Context, jobs []queue.Job) {
+func (s *Spreader) backUpOverdue(ctx context.Context, timing report.Timing, jobs []queue.Job) {
 	if queue.AgeOf(s.routine.Oldest()) < maxUnboundedWait-reportEvery {
 		return
 	}
 
 	var due []queue.Job
-	for i, read := range s.read(ctx, jobs) {
+	for i, read := range s.read(ctx, timing, jobs) {
 		if read.Err == nil && read.Value.Unreported {
 			due = append(due, routineJob(&read.Value, jobs[i].Created))
 		}
 	}
-	s.backUp(ctx, due)
+	s.backUp(ctx, timing, due)
 }
 
 // backUp gives records to one other region. It leaves Agreed as it is, and has those that fail synced.
-func (s *Spreader) backUp(ctx context.Context, jobs []queue.Job) {
+func (s *Spreader) backUp(ctx context.Context, timing report.Timing, jobs []queue.Job) {
 	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j queue.Job) bool { return j.BackedUp })
 	if len(jobs) == 0 {
 		return
@@ -173,7 +173,7 @@ func (s *Spreader) backUp(ctx context.Context, jobs []queue.Job) {
 		replies = append(replies, reply.Value)
 	}
 
-	for i, err := range s.acknowledge(ctx, report.Regions, sent, replies) {
+	for i, err := range s.acknowledge(ctx, timing, report.Regions, sent, replies) {
 		if err != nil {
 			s.syncs.Retry(queue.JobFor(sent[i].Account, sent[i].Created))
 		}
@@ -190,9 +190,9 @@ func (s *Spreader) sendToBackup(ctx context.Context, jobs []queue.Job) []report.
 	replies := make([]report.Result[quota.Record], len(jobs))
 	if len(others) > 0 {
 		region := cluster.Pick(others, s.self.Region)
-		ctx = batch.WithPatience(ctx, queue.Tick)
+		options := copies.SyncOptions{Timeout: syncTimeout, Patience: queue.Tick}
 		background.Parallel(jobs, func(i int, j queue.Job) {
-			replies[i] = s.regions.SyncWith(ctx, region, []quota.Usage{{Account: j.Account, Record: j.Record}}, syncTimeout)[0]
+			replies[i] = s.regions.SyncWith(ctx, region, []quota.Usage{{Account: j.Account, Record: j.Record}}, options)[0]
 		})
 	}
 	return replies

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
@@ -20,7 +22,7 @@ func (s *Spreader) ReadAgainLater(c *quota.Copy) bool {
 
 // TakeOver spreads the records that a scan found, and reports whether it had room for all.
 // Routine usage is delivered at once, so that the ledger sets the pace of the scan.
-func (s *Spreader) TakeOver(ctx context.Context, found []quota.Copy) (kept bool) {
+func (s *Spreader) TakeOver(ctx context.Context, timing report.Timing, found []quota.Copy) (kept bool) {
 	var routine []queue.Job
 	kept = true
 	for i := range found {
@@ -30,7 +32,7 @@ func (s *Spreader) TakeOver(ctx context.Context, found []quota.Copy) (kept bool)
 			kept = s.syncs.Retry(queue.JobFor(c.Account, time.Now())) && kept
 		}
 	}
-	return s.deliver(ctx, routine) && kept
+	return s.deliver(ctx, timing, routine) && kept
 }
 
 // ReportAgain sends records to a ledger that may have lost them.
@@ -40,7 +42,7 @@ func (s *Spreader) ReportAgain(ctx context.Context, found []quota.Copy) error {
 		jobs[i] = queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Version: c.Version}
 		jobs[i].Readings = nil // the usage is not today's
 	}
-	_, err := s.sendReports(ctx, jobs)
+	_, err := s.sendReports(ctx, report.AtOnce, jobs)
 	return err
 }
 
@@ -67,7 +69,7 @@ func (s *Spreader) FlushQueued(ctx context.Context) error {
 func (s *Spreader) flush(ctx context.Context, jobs []queue.Job) error {
 	isLive := func(region string) bool { return slices.Contains(s.self.Regions(), region) }
 	reports := make([]queue.Job, len(jobs))
-	for i, result := range s.syncCopies(ctx, jobs, s.copiesToSend(ctx, jobs), syncTimeout) {
+	for i, result := range s.syncCopies(ctx, jobs, s.copiesToSend(ctx, report.AtOnce, jobs), copies.SyncOptions{Timeout: syncTimeout}) {
 		if result.Err != nil {
 			return result.Err
 		}
@@ -81,6 +83,6 @@ func (s *Spreader) flush(ctx context.Context, jobs []queue.Job) error {
 	if !s.ledger.Exists() {
 		return nil
 	}
-	_, err := s.sendReports(ctx, reports)
+	_, err := s.sendReports(ctx, report.AtOnce, reports)
 	return err
 }

@@ -27,13 +27,13 @@ func (s *Spreader) Sync(ctx context.Context, account quota.Account) (Synced, err
 	timeout := cluster.PeerTimeout(s.self.Policy(account.Policy))
 
 	sent, err := copies.Retry(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Copy], error) {
-		sent := s.copiesToSend(ctx, jobs)
+		sent := s.copiesToSend(ctx, report.AtOnce, jobs)
 		return sent, sent[0].Err
 	})
 	if err != nil {
 		return Synced{}, err
 	}
-	return s.syncCopies(ctx, jobs, sent, timeout)[0].Value, nil
+	return s.syncCopies(ctx, jobs, sent, copies.SyncOptions{Timeout: timeout})[0].Value, nil
 }
 
 // Publish makes one attempt to bring a record to every copy from which a node decides.
@@ -61,11 +61,11 @@ func (s *Spreader) JoinSync(ctx context.Context, account quota.Account) (Synced,
 }
 
 // copiesToSend merges what jobs hold into the region's copies, and returns those.
-func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.Result[quota.Copy] {
+func (s *Spreader) copiesToSend(ctx context.Context, timing report.Timing, jobs []queue.Job) []report.Result[quota.Copy] {
 	readAt := time.Now()
 	stored := make([]report.Result[quota.Copy], len(jobs))
 	if s.store.RunsScripts() { // a read is then cheaper than a merge
-		stored = s.read(ctx, jobs)
+		stored = s.read(ctx, timing, jobs)
 	}
 
 	var merged []int
@@ -82,7 +82,7 @@ func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.
 			updates = append(updates, quota.Update{Account: jobs[i].Account, Merge: jobs[i].Record, Marks: mark.Update{EndClaim: early}})
 		}
 	}
-	for n, result := range s.store.UpdateAll(ctx, updates) {
+	for n, result := range s.store.UpdateAll(ctx, timing, updates) {
 		stored[merged[n]] = result
 	}
 
@@ -96,7 +96,7 @@ func covers(c *quota.Copy, ofJob *quota.Record) bool {
 }
 
 // syncCopies exchanges the results of copiesToSend with all other regions, in one call to each.
-func (s *Spreader) syncCopies(ctx context.Context, jobs []queue.Job, sent []report.Result[quota.Copy], timeout time.Duration) []report.Result[Synced] {
+func (s *Spreader) syncCopies(ctx context.Context, jobs []queue.Job, sent []report.Result[quota.Copy], o copies.SyncOptions) []report.Result[Synced] {
 	readAt := time.Now()
 	results := make([]report.Result[Synced], len(jobs))
 	read := make([]int, 0, len(jobs))
@@ -116,13 +116,13 @@ func (s *Spreader) syncCopies(ctx context.Context, jobs []queue.Job, sent []repo
 	}
 
 	updates := make([]quota.Update, len(read))
-	for n, replies := range s.regions.Exchange(ctx, timeout, usage...) {
+	for n, replies := range s.regions.Exchange(ctx, o, usage...) {
 		i := read[n]
 		results[i].Value.Missing = s.regions.WithoutDrained(replies.Missing)
 		updates[n] = s.updateAfterSync(jobs[i].Account, &sent[i].Value, replies.Merged, results[i].Value.Missing)
 	}
 
-	for n, stored := range s.store.UpdateAll(ctx, updates) {
+	for n, stored := range s.store.UpdateAll(ctx, o.Timing, updates) {
 		results[read[n]].Value.Copy = s.copyAfterSync(&updates[n], &sent[read[n]].Value, stored, readAt)
 	}
 	return results

@@ -5,29 +5,34 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
 // runFirsts has new records reported at once: the ledger may hold more of one that this region had lost.
-func (s *Spreader) runFirsts(ctx context.Context, jobs []queue.Job) {
+func (s *Spreader) runFirsts(ctx context.Context, timing report.Timing, jobs []queue.Job) {
 	jobs = slices.Clone(jobs) // the queue still reads them
 	for i := range jobs {
 		jobs[i].Urgent = true
 	}
-	s.runSyncs(batch.WithPatience(ctx, queue.Tick), jobs)
+	s.syncJobs(ctx, jobs, copies.SyncOptions{Timeout: syncTimeout, Timing: timing, Patience: queue.Tick})
 }
 
-// runSyncs handles a whole batch in each step, since every customer's first check of a period creates a record.
-func (s *Spreader) runSyncs(ctx context.Context, queued []queue.Job) {
-	if !slices.ContainsFunc(queued, func(j queue.Job) bool { return j.Urgent }) {
-		ctx = batch.WithPatience(ctx, queue.Tick)
+func (s *Spreader) runSyncs(ctx context.Context, timing report.Timing, jobs []queue.Job) {
+	options := copies.SyncOptions{Timeout: syncTimeout, Timing: timing}
+	if !slices.ContainsFunc(jobs, func(j queue.Job) bool { return j.Urgent }) {
+		options.Patience = queue.Tick
 	}
+	s.syncJobs(ctx, jobs, options)
+}
 
+// syncJobs handles a whole batch in each step, since every customer's first check of a period creates a record.
+func (s *Spreader) syncJobs(ctx context.Context, queued []queue.Job, o copies.SyncOptions) {
 	jobs := make([]queue.Job, 0, len(queued))
-	for i, j := range s.withoutSucceeded(ctx, queued) {
+	for i, j := range s.withoutSucceeded(ctx, o.Timing, queued) {
 		// During an outage, one job of each batch is enough to notice its end.
 		if i > 0 && len(j.Missing) > 0 && len(slices.DeleteFunc(slices.Clone(j.Missing), s.regions.IsAwaited)) == 0 {
 			s.syncs.Retry(j)
@@ -37,8 +42,8 @@ func (s *Spreader) runSyncs(ctx context.Context, queued []queue.Job) {
 	}
 
 	var unread []queue.Job
-	sent := s.copiesToSend(ctx, jobs)
-	for i, synced := range s.syncCopies(ctx, jobs, sent, syncTimeout) {
+	sent := s.copiesToSend(ctx, o.Timing, jobs)
+	for i, synced := range s.syncCopies(ctx, jobs, sent, o) {
 		if j := &jobs[i]; synced.Err == nil {
 			s.concludeSync(j, &sent[i].Value.Record, &synced.Value)
 		} else {
@@ -62,7 +67,7 @@ func (s *Spreader) handOverRecent(ctx context.Context, jobs []queue.Job) {
 			usage = append(usage, quota.Usage{Account: j.Account, Record: record, Handover: true})
 		}
 	}
-	s.regions.Exchange(ctx, cluster.PeerTimeout(nil), usage...)
+	s.regions.Exchange(ctx, copies.SyncOptions{Timeout: cluster.PeerTimeout(nil)}, usage...)
 }
 
 // concludeSync queues the report of a synced record, and another sync if one is needed.

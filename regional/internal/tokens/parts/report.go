@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -46,11 +45,7 @@ func (e *Estimates) ReportLater(b Bucket, spent float64) {
 func (e *Estimates) sendReports(due map[Bucket]float64) {
 	for b, spent := range due {
 		place := e.parts.PlaceBucket(e.parts.self.Policy(b.Policy), b)
-		ctx := context.Background()
-		if spent > 0 && spent <= slowSeconds*b.Refill {
-			ctx = batch.WithPatience(ctx, patience)
-		}
-		e.parts.work.TryGo(func() { e.report(ctx, b, &place, spent) })
+		e.parts.work.TryGo(func() { e.report(context.Background(), b, &place, spent) })
 	}
 }
 
@@ -64,8 +59,13 @@ func (e *Estimates) report(ctx context.Context, b Bucket, place *cluster.Placeme
 		return
 	}
 
+	request := reportOf(b, spent)
+	if spent > 0 && spent <= slowSeconds*b.Refill {
+		request.Patience = patience
+	}
+
 	policy := e.parts.self.Policy(b.Policy)
-	others := e.parts.TransferAll(ctx, e.parts.Lenders(policy), reportOf(b, spent))
+	others := e.parts.TransferAll(ctx, e.parts.Lenders(policy), request)
 	all := append(Replies{e.parts.TransferHere(ctx, Transfer{Bucket: b, Op: Read})}, others...)
 
 	// A home has all tokens whatever the shares, and its end restarts every estimate. A voter keeps its own if the claim loses.

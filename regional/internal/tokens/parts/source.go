@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/share"
 	"github.com/weirhq/weir/quota"
@@ -146,7 +145,7 @@ func (s *Source) planRebalance(n round.Need) (needed bool) {
 // Send applies a request in a lender's region.
 func (s *Source) Send(ctx context.Context, lender string, request Transfer) Reply {
 	if s.Batched {
-		ctx = batch.WithPatience(ctx, patience)
+		request.Patience = patience
 	}
 	return s.parts.TransferIn(ctx, lender, request)
 }

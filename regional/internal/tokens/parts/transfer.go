@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -46,6 +45,8 @@ type Transfer struct {
 	UseLocal bool
 	// MinTimeout extends the time that another region has to reply.
 	MinTimeout time.Duration
+	// Patience is how long the call to another region may wait for others to share its request.
+	Patience time.Duration
 }
 
 // Level is the state of a region's part after a Transfer.
@@ -191,7 +192,7 @@ func (k *Keeper) TransferIn(ctx context.Context, region string, t Transfer) Repl
 func (k *Keeper) send(ctx context.Context, region string, t Transfer) (Level, error) {
 	policy := k.self.Policy(t.Policy)
 	// The time in which the call waits for its batch is not the other region's.
-	ctx, cancel := context.WithTimeout(ctx, batch.Patience(ctx)+max(cluster.PeerTimeout(policy), t.MinTimeout))
+	ctx, cancel := context.WithTimeout(ctx, t.Patience+max(cluster.PeerTimeout(policy), t.MinTimeout))
 	defer cancel()
 	if k.PlaceBucket(policy, t.Bucket).Follows {
 		t.From = k.self.Region
