@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +46,9 @@ type troubled struct {
 	called []string
 	known  incident
 }
+
+// troubledCapacity is that of the bucket before any edit.
+const troubledCapacity = 100
 
 // stages are the steps of a fault that follow its beginning. The last one ends it.
 type stages []func()
@@ -543,7 +547,7 @@ func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) 
 
 	followOn(t, 2+r.IntN(3), seed, nil, func(w *following) {
 		s := &troubled{
-			shift:  &shift{following: w, r: r, capacity: 100, cost: pick(r, 1, 1, 4)},
+			shift:  &shift{following: w, r: r, capacity: troubledCapacity, cost: pick(r, 1, 1, 4)},
 			shares: map[string]float64{},
 			states: quota.RegionList{},
 			lists:  map[string]quota.RegionList{},
@@ -588,10 +592,34 @@ func playTrouble(t *testing.T, seed uint64, corrections bool, faults ...string) 
 	return lost, known, log
 }
 
+// accuracy counts the mixed schedules. Half of their bounds allow a whole bucket, so those alone would miss a general decline.
+type accuracy struct{ played, accurate atomic.Int64 }
+
+func (a *accuracy) note(lost float64) {
+	a.played.Add(1)
+	if math.Abs(lost) <= troubledCapacity/20 {
+		a.accurate.Add(1)
+	}
+}
+
+// check asserts that 73 % end within a twentieth of the capacity. The order of goroutines decides some schedules,
+// so it allows two standard deviations: 65 of 100 must, or 5 of 10.
+func (a *accuracy) check(t *testing.T) {
+	t.Helper()
+	const usual = 0.73
+	played := float64(a.played.Load())
+	least := usual*played - 2*math.Sqrt(played*usual*(1-usual))
+
+	t.Logf("%d of %g mixed schedules ended within a twentieth of the capacity", a.accurate.Load(), played)
+	assert.GreaterOrEqual(t, float64(a.accurate.Load()), least)
+}
+
 // Even seeds play one fault, which the nodes must repair. Odd ones add up to two more, refunds and edits.
 func TestNoScheduleOfSharesAndFaultsChangesACustomersTotal(t *testing.T) {
 	t.Parallel()
 	names := slices.Sorted(maps.Keys(faultsOfShares))
+	var ofMixed accuracy
+	t.Cleanup(func() { ofMixed.check(t) })
 
 	for i, name := range names {
 		t.Run(name, func(t *testing.T) {
@@ -611,6 +639,10 @@ func TestNoScheduleOfSharesAndFaultsChangesACustomersTotal(t *testing.T) {
 				mayLose, mayGain := known.bound()
 				assert.LessOrEqual(t, lost, mayLose, log)
 				assert.LessOrEqual(t, -lost, mayGain, log)
+				if mixed {
+					ofMixed.note(lost)
+				}
+
 				least = min(least, lost)
 				most = max(most, lost)
 			}
