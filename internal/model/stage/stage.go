@@ -22,8 +22,7 @@ const (
 // Both is the stage of a concurrency limit by address. It is no value of Attribute.
 const Both = "both"
 
-// Quotas is the value of Attribute that the Go middleware sends with a Refund's quotas_only. A node up to
-// 0.11.0 would drop that field and refill the rate limits too, but it refuses a stage that it does not know.
+// Quotas is the value of Attribute that the middleware of release 0.12.0 sends with a Refund's quotas_only. A node drops it.
 const Quotas = "quotas"
 
 // AddressSlots ends the key under which a policy of Both counts the slots of address checks.

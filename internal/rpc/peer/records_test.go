@@ -41,7 +41,10 @@ func TestNewRecordsTravelTogetherAndOneThatFailsFollows(t *testing.T) {
 	}
 	inNetworkOf(t, storeOf, "", "algorithm: quota, limit: 10000, period: day", func(t *testing.T, n *network) {
 		agreed := func(store *regional.Memory) (stored, agreed int64) {
-			require.NoError(t, store.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) { stored, agreed = stored+c.Record.Used(), agreed+c.Record.Agreed }))
+			require.NoError(t, store.ScanRecords(t.Context(), report.AtOnce, func(c quota.Copy) {
+				stored += c.Record.Used()
+				agreed += c.Record.Agreed
+			}))
 			return stored, agreed
 		}
 		for i := range customers {

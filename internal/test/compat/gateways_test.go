@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,40 +34,39 @@ const (
 
 // gatewayCopy is a user's copy of a file in the release's deploy/gateways.
 type gatewayCopy struct {
-	file, recipes string
-	// newScript is true if HAProxy loads the current ratelimit.lua.
-	newScript bool
+	file string
+	// settings has the headings of the release's guides that the user has followed, or the settings of a YAML file.
+	settings []string
+	tls      bool
+	// newIncludes is true if the copy loads the current ratelimit.lua or folder weir.
+	newIncludes bool
 }
 
-// Each recipe occurs here, except follow-dns, which needs a DNS server and changes no call to the node.
-var gatewayCopies = []gatewayCopy{
-	{file: "nginx.conf"},
-	{file: "nginx.conf", recipes: "tls several-nodes pro-keys count-by-host cost browsers denial-json fail-closed-login cap-per-address"},
-	{file: "nginx.conf", recipes: "plan-in-app denial-page fail-closed passwords"},
-	{file: "Caddyfile"},
-	{file: "Caddyfile", recipes: "tls-old-caddy several-nodes pro-keys count-by-host cost browsers denial-json fail-closed-login"},
-	{file: "Caddyfile", recipes: "plan-in-app denial-page fail-closed cap-connections"},
-	{file: "haproxy.cfg"},
-	{file: "haproxy.cfg", recipes: haproxyRecipes},
-	{file: "haproxy.cfg", recipes: haproxyRecipes, newScript: true},
-	{file: "haproxy.cfg", recipes: otherHAProxyRecipes},
-	{file: "haproxy.cfg", recipes: otherHAProxyRecipes, newScript: true},
-	{file: "traefik.yaml"},
-	{file: "traefik.yaml", recipes: "tls browsers load-balancer fail-closed plan-in-app"},
-	{file: "envoy.yaml", recipes: "fail-closed cap-connections"},
-	{file: "envoy-usage.yaml", recipes: "tls several-nodes count-by-host browsers fail-closed-login"},
-}
+func gatewayCopies() []gatewayCopy {
+	copies := []gatewayCopy{
+		{file: "traefik.yaml"},
+		{file: "traefik.yaml", tls: true, settings: []string{"browsers", "load-balancer", "fail-closed", "plan-in-app"}},
+		{file: "envoy.yaml", settings: []string{"fail-closed", "cap-connections"}},
+		{file: "envoy-usage.yaml", tls: true, settings: []string{"several-nodes", "count-by-host", "browsers"}},
+	}
 
-const (
-	haproxyRecipes      = "tls several-nodes pro-keys count-by-host cost browsers denial-json fail-closed-login cap-per-address"
-	otherHAProxyRecipes = "plan-in-app denial-page fail-closed cap-connections"
-)
+	for _, file := range []string{"nginx.conf", "Caddyfile", "haproxy.cfg"} {
+		for _, newIncludes := range []bool{false, true} {
+			copies = append(copies,
+				gatewayCopy{file: file, newIncludes: newIncludes, settings: []string{"Leave the plan to the app", "Deny with a page"}},
+				gatewayCopy{file: file, newIncludes: newIncludes, tls: true, settings: []string{
+					"Several nodes", "Free and pro plans", "Users, tenants and costs", "Browsers", "Deny in your own JSON", "Fail closed for logins",
+				}})
+		}
+	}
+	return copies
+}
 
 func TestReleasedGatewayFilesAnswerAsBefore(t *testing.T) {
 	t.Parallel()
-	for i, c := range gatewayCopies {
+	for i, c := range gatewayCopies() {
 		t.Run(fmt.Sprint(i, "-", c.file), func(t *testing.T) {
-			before := gatewayCopy{file: c.file, recipes: c.recipes}.answers(t, released)
+			before := gatewayCopy{file: c.file, settings: c.settings, tls: c.tls}.answers(t, released)
 			require.Contains(t, before, "/paid: 402", "the gateway asks the node")
 			assert.Equal(t, before, c.answers(t, current))
 		})
@@ -100,7 +98,7 @@ func (c gatewayCopy) startNode(t *testing.T, binary string, ca *testenv.CA) *har
 	t.Helper()
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(binary, filepath.Join(dir, "weir")))
-	if !strings.HasPrefix(c.recipes, "tls") {
+	if !c.tls {
 		return guide.StartNode(t, dir, gatewayPolicies)
 	}
 
@@ -111,37 +109,51 @@ func (c gatewayCopy) startNode(t *testing.T, binary string, ca *testenv.CA) *har
 		"--tls-cert", cert, "--tls-key", key, "--auth", "required", "--secret", gatewayToken+gatewayToken, "--static-tokens", tokens)
 }
 
-// start applies the recipes with the release's own script, runs the gateway, and returns its URL.
-func (c gatewayCopy) start(t *testing.T, node *harness.Server, ca *testenv.CA) string {
+// text returns the release's file with the copy's settings.
+func (c gatewayCopy) text(t *testing.T, ca *testenv.CA) string {
 	t.Helper()
-	folder := filepath.Join(source, "deploy/gateways")
-	file := filepath.Join(t.TempDir(), c.file)
-	require.NoError(t, os.WriteFile(file, []byte(guide.Read(t, filepath.Join(folder, c.file))), 0o600))
-	if c.recipes != "" {
-		run(t, filepath.Join(folder, "recipes/apply.sh"), slices.Insert(strings.Fields(c.recipes), 0, file)...)
+	file := filepath.Join(source, "deploy/gateways", c.file)
+	config := string(guide.Read(t, file))
+
+	var err error
+	if filepath.Ext(file) == ".yaml" {
+		config, err = harness.EditYAMLGateway(file, config, c.settings...)
+		require.NoError(t, err)
+	} else {
+		config = guide.WithLines(t, file, config, c.settings...)
 	}
 
+	if c.tls {
+		config, err = harness.SecureGateway(t.Context(), file, config, ca.File, gatewayToken)
+		require.NoError(t, err)
+	}
+	return config
+}
+
+// start runs the gateway, and returns its URL.
+func (c gatewayCopy) start(t *testing.T, node *harness.Server, ca *testenv.CA) string {
+	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "served") }))
 	t.Cleanup(server.Close)
 	app := server.Listener.Addr().String()
 
-	config := guide.Patient.Replace(string(guide.Read(t, file)))
+	config := guide.Patient.Replace(c.text(t, ca))
 	if c.file == "traefik.yaml" {
 		config += harness.TraefikRoutes
 	}
-	config = strings.NewReplacer(
-		"/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", gatewayToken, "weir:8081", node.Addr, "weir-2:8081", node.Addr, "app:3000", app,
-	).Replace(config)
+	config = strings.NewReplacer("weir:8081", node.Addr, "weir-2:8081", node.Addr, "app:3000", app).Replace(config)
 
 	if strings.HasPrefix(c.file, "envoy") {
 		envoy, err := testenv.Group(t).Envoy(t.Context(), "envoy", config, map[string]string{"weir:9081": node.GRPC, "weir-2:9081": node.GRPC, "app:3000": app})
 		require.NoError(t, err)
 		return "http://" + envoy.Addr
 	}
-	if c.newScript {
-		folder = "../../../deploy/gateways"
+
+	checkout := source
+	if c.newIncludes {
+		checkout = "../../.."
 	}
-	return "http://" + guide.Proxy(t, filepath.Join(folder, c.file), config)
+	return "http://" + guide.Proxy(t, filepath.Join(checkout, "deploy/gateways", c.file), config)
 }
 
 // manySeconds finds a wait, which shortens while the test runs.

@@ -41,6 +41,8 @@ func TestRecordRelease(t *testing.T) {
 	r.plannedAmountsAndEndedKeys(t)
 	r.keptReview(t)
 	r.slotsByAddress(t)
+	r.formerAndFoldedKeys(t)
+	r.suppliedTokens(t)
 	r.history(t)
 	r.journals(t)
 	r.listings(t)
@@ -76,6 +78,7 @@ func newRecorder(t *testing.T) *recorder {
 	r.control = r.coordinator(t, released, "coordinator")
 
 	r.applyPolicies(t)
+	r.adoptKeys(t)
 	r.us = r.node(t, released, "us-1", r.control)
 	r.eu = r.node(t, released, "eu-1", r.control)
 	awaitRegions(t, 2, r.us, r.eu)
@@ -103,6 +106,7 @@ var closedPolicies = []string{
 	"id: lite, match: { policy: lite }, key: customer, algorithm: quota, limit: 30, period: lifetime, overflow: extra",
 	"id: extra, match: { policy: lite }, key: customer, algorithm: quota, limit: 30, period: lifetime",
 	"id: visits, match: { route: /visits }, key: ip, algorithm: concurrency, limit: 3, lease: 1h, scope: regional",
+	"id: former, match: { policy: former }, key: ip, algorithm: quota, limit: 30, period: lifetime",
 }
 
 func (r *recorder) applyPolicies(t *testing.T) {
@@ -118,6 +122,17 @@ func (r *recorder) applyPolicies(t *testing.T) {
 	r.revise(t, "policy apply --delete partner")
 	r.revise(t, "policy apply -f "+homePolicies(t))
 	r.revise(t, "policy apply -f "+policyFile(t, policies.String()))
+}
+
+// adoptKeys leaves the revisions as releases up to 0.11.0 wrote them, so that their quotas keep the former keys.
+func (r *recorder) adoptKeys(t *testing.T) {
+	t.Helper()
+	r.control.Stop()
+	_, err := harness.Output(harness.PostgresCommand(t.Context(), "psql", "--command", "UPDATE revisions SET keying = ''", r.Database))
+	require.NoError(t, err)
+
+	r.control = r.coordinator(t, released, "coordinator")
+	r.promises.Revision++ // the coordinator makes one
 }
 
 // revise runs a command that makes a revision of the policies.
@@ -325,6 +340,46 @@ func (r *recorder) slotsByAddress(t *testing.T) {
 
 	r.promises.FullSlots = append(r.promises.FullSlots, visitor+"address")
 	r.spend(t, 0, visitor+"plan", 6)
+}
+
+// formerAndFoldedKeys has a quota that counts each IPv6 address, and later policies that fold and seal their keys.
+func (r *recorder) formerAndFoldedKeys(t *testing.T) {
+	r.revise(t, "policy apply -f "+policyFile(t, `
+- { id: folded, match: { policy: folded }, key: ip, algorithm: quota, limit: 30, period: lifetime, onStoreFailure: closed }
+- { id: pages, match: { policy: pages }, key: [authorization, route], algorithm: sliding-log, limit: 5/day, onStoreFailure: closed }`))
+	r.do(t,
+		"override set former ip=2001:db8:c::3 -n limit=40",
+		"override set folded ip=2001:db8:d::3 -n limit=40",
+		"override set pages authorization=s3cret route=/Docs -n limit=9/day")
+	awaitRevision(t, r.promises.Revision, r.us, r.eu)
+	r.promiseLooks(t,
+		look{Attributes: "policy=former ip=2001:db8:c::3", Remaining: 40},
+		look{Attributes: "policy=former ip=2001:db8:c::4", Remaining: quotaLimit},
+		look{Attributes: "policy=folded ip=2001:db8:d::4", Remaining: 40},
+		look{Attributes: "policy=pages authorization=s3cret route=/docs", Remaining: 9})
+
+	for policy, name := range map[string]string{"former": "2001:db8:e::1", "folded": "2001:db8:e::/64"} {
+		require.Equal(t, 4, admitted(t, 4, attributesOf("ip=2001:db8:e::1 policy="+policy), r.us))
+		r.open(policy, name).Used = 4
+	}
+	require.Equal(t, 2, admitted(t, 2, attributesOf("policy=pages authorization=other route=/Docs"), r.us))
+	r.spend(t, 0, "policy=pages authorization=other route=/docs", 3)
+}
+
+// suppliedTokens also replaces the admin's token, so that every later command needs a supplied one.
+func (r *recorder) suppliedTokens(t *testing.T) {
+	supply := func(token string) (value string) {
+		value = rand.Text()
+		supplier := r.supplier(t, released, "supplier", token, value)
+		defer supplier.Stop()
+
+		awaitToken(t, r.control, value)
+		return value
+	}
+
+	r.Token = supply("operator:admin")
+	r.promises.Revoked = supply("job:viewer")
+	r.do(t, "token revoke job")
 }
 
 // history waits for the nodes' reports, which follow each full minute.

@@ -103,6 +103,12 @@ func (r *replay) fromPostgres(t *testing.T) {
 	}
 	awaitBalances(t, open, node)
 
+	if r.promises.Revoked != "" {
+		supplier := r.supplier(t, current, "supplier", "job:viewer", r.promises.Revoked)
+		awaitLog(t, supplier, "its value was revoked")
+		supplier.Stop()
+	}
+
 	if secret, err := os.ReadFile(filepath.Join(r.dir, "serve.snapshot.secret")); err == nil {
 		node.Stop()
 		control.Stop()

@@ -39,6 +39,8 @@ type promises struct {
 	Recorded time.Time
 	Token    string
 	Revision int64
+	// Revoked is the value of a token that was supplied from a file, and then revoked.
+	Revoked string `json:",omitempty"`
 
 	Limits []limitLeft
 	Looks  []look

@@ -19,7 +19,7 @@ import (
 )
 
 // withdrawn are the lines that this release removes on purpose. The changelog has the step for each.
-var withdrawn = []string{"flag weir override set --node <string>"}
+var withdrawn []string
 
 func TestCommandsFlagsRoutesAndMetricsRemain(t *testing.T) {
 	t.Parallel()
