@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
@@ -77,6 +79,27 @@ func (s *site) manyInFlight(t *testing.T) {
 	}
 	assert.Equal(t, map[int]int{200: 2, 429: requests - 2}, statuses)
 	assert.EqualValues(t, 2, s.app.calls.Load())
+}
+
+// Caddy before 2.11.5 can open a spare connection to the app, and keep it for checks. That is a race, so the test requires that none is kept.
+func TestCaddyKeepsNoConnectionForTheNextCheck(t *testing.T) {
+	needProxies(t)
+	var connections atomic.Int32
+	private := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	private.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			connections.Add(1)
+		}
+	}
+	private.Start()
+	t.Cleanup(private.Close)
+
+	const file = "Caddyfile"
+	toPrivate := strings.NewReplacer("forward_auth {$WEIR_SOCKET:unix/@weir}", "forward_auth "+private.Listener.Addr().String())
+	s := newSite(t, startIn(testenv.Group(t), file, toPrivate.Replace), shipped(t, file))
+
+	assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/"))
+	assert.EqualValues(t, 3, connections.Load())
 }
 
 func TestOnlyTheLoginFailsClosed(t *testing.T) {
