@@ -28,7 +28,7 @@ var ignoredHeaders = []string{
 }
 
 func (s site) gatewayRules() rules {
-	return rules{ignored: slices.Concat(ignoredHeaders, s.differs), hidesLimit: s.config() == traefikConfig}
+	return rules{ignored: ignoredHeaders, hidesLimit: s.config() == traefikConfig}
 }
 
 // check compares an answer with that of the bare site.

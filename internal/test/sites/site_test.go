@@ -18,8 +18,6 @@ type site struct {
 	// files begins with the gateway's configuration.
 	files    []txtar.File
 	requests []request
-	// differs names the headers that may differ.
-	differs []string
 	// edits are pairs of old and new text in Weir's files.
 	edits []string
 	// helper is the command line of a further program.
@@ -43,8 +41,6 @@ func readSite(t *testing.T, path string) site {
 		case same, limited, stranger, other, byUser:
 			require.GreaterOrEqual(t, len(words), 3, "a request needs a method and a URL: %s", line)
 			s.requests = append(s.requests, request{kind: kind, method: words[1], url: words[2], words: words[3:]})
-		case "differs":
-			s.differs = append(s.differs, words[1:]...)
 		case "replace":
 			require.Len(t, words, 3, line)
 			s.edits = append(s.edits, words[1:]...)
