@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
-# Under load: upgrades from the first release, switches TLS and access control on, and rotates the
+# Under load: upgrades from the last release, switches TLS and access control on, and rotates the
 # certificate, the CA and the cluster secret. No check may fail. Starts and removes its own regions.
 # With CHAOS_ON=containers, run `make down` and `make image images` first.
 CHAOS_ON=${CHAOS_ON:-processes}
 . "$(dirname "$0")/scenario.sh"
-released=$(released_build 816d177)
+read -r _ _ _ commit < <(grep -m 1 '^## [0-9].*(commit ' CHANGELOG.md | tr -d '()')
+released=$(released_build "$commit")
 own_regions "$released" plain
 export ANSWER_ALL=1
 
 # step COMMAND...: changes a file, and leaves every process time to reload it.
 step() { "$@" >&2 && sleep 5; }
 
-# The first release has no caller role, so the gateways start with the admin token.
-SCHEMES="http https" begin "Upgrade from the first release, then TLS and access control"
+caller=$(bin/weir token create gateways --role caller)
+WEIR_TOKEN=$caller SCHEMES="http https" begin "Upgrade from the last release, then TLS and access control"
 phase 0 2 "before"
 sleep 10
 phase 0 2 "processes are upgraded one by one"
@@ -24,7 +25,6 @@ sleep 5
 end
 
 WEIR_SERVER=https://$(published coordinator-1)
-caller=$(bin/weir token create gateways --role caller)
 WEIR_TOKEN=$caller begin "Certificate, CA and cluster secret are rotated"
 phase 0 2 "before"
 sleep 10
