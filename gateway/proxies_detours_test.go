@@ -3,9 +3,12 @@ package gateway_test
 import (
 	"bufio"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -66,6 +69,52 @@ func (s *site) keyAmongSpellings(t *testing.T) []string {
 		assert.NotContains(t, values, "forged", name)
 	}
 	return got["X-Api-Key"]
+}
+
+// Each of these protocols carries a header's value as it is. HTTP/2 does so if compression would lengthen it, as it would these.
+func TestNginxDropsWeirHeadersInEveryProtocol(t *testing.T) {
+	needProxies(t)
+	const forged = "<<<<<<forged"
+	const last = "<<<<<<last"
+
+	for _, protocol := range []string{"fastcgi", "uwsgi", "grpc"} {
+		t.Run(protocol, func(t *testing.T) {
+			app, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+			require.NoError(t, err)
+			defer app.Close()
+
+			edit := strings.NewReplacer("proxy_pass http://app;", protocol+"_pass "+app.Addr().String()+";", "weir/app.conf", "weir/app-"+protocol+".conf")
+			s := newSite(t, starter("nginx.conf"), edit.Replace(patient.Replace(shipped(t, "nginx.conf"))))
+
+			c := s.dial(t)
+			fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: example\r\n")
+			for _, name := range []string{"Plan", "Tenant", "User", "Cost", "Token"} {
+				fmt.Fprint(c, "Weir-"+name+": "+forged+"\r\n")
+			}
+			fmt.Fprint(c, "X-Last: "+last+"\r\n\r\n")
+
+			assert.NotContains(t, receiveUntil(t, app, last), forged)
+		})
+	}
+}
+
+// receiveUntil accepts a connection, and returns what it sends until marker has arrived.
+func receiveUntil(t *testing.T, l net.Listener, marker string) string {
+	t.Helper()
+	giveUp := time.AfterFunc(time.Minute, func() { _ = l.Close() })
+	defer giveUp.Stop()
+
+	c, err := l.Accept()
+	require.NoError(t, err)
+	defer c.Close()
+	require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
+
+	var got strings.Builder
+	for !strings.Contains(got.String(), marker) {
+		_, err := io.CopyN(&got, c, 1)
+		require.NoError(t, err)
+	}
+	return got.String()
 }
 
 func TestOtherHeadersKeepTheirUnderscores(t *testing.T) {

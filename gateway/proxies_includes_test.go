@@ -308,6 +308,48 @@ func TestAMisplacedLineAnswers500(t *testing.T) {
 	}
 }
 
+func TestAMisplacedIfServesNoFile(t *testing.T) {
+	needProxies(t)
+	edit := strings.NewReplacer(
+		"listen 80;", "listen 80; root weir;", "root /dev/null;", "if ($http_x_debug) { set $a 1; }",
+		"weir/check.conf", "weir/check-files.conf", "proxy_pass http://app;", "return 204;",
+	)
+	s := newSite(t, starter("nginx.conf"), edit.Replace(patient.Replace(shipped(t, "nginx.conf"))))
+
+	assert.Equal(t, []int{204, 204, 429}, s.statuses(t, 3, "/app.conf"))
+	c := s.dial(t)
+	fmt.Fprint(c, "GET /app.conf HTTP/1.1\r\nHost: example\r\nX-Debug: 1\r\n\r\n")
+	assert.Equal(t, http.StatusNotFound, readReply(bufio.NewReader(c)).status)
+}
+
+func TestHAProxyCountsNoUnverifiedUserOnAnOpenPath(t *testing.T) {
+	needProxies(t)
+	const file = "haproxy.cfg"
+	openPaths := strings.NewReplacer(
+		"frontend web", "userlist staff\nuser bob insecure-password right\nfrontend web",
+		"auth unless {", "auth unless { path /open } || {",
+	)
+	s := newSite(t, starter(file), openPaths.Replace(withLines(t, file, "Count by the signed-in user")))
+	s.enforce(t, strings.Replace(perUser, "deny", "skip", 1))
+
+	assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/open", basic("bob", "wrong")))
+	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/open", basic("bob", "right")))
+}
+
+// The script makes the client of any HAProxy fail as that of 3.5 does.
+func TestHAProxyTakesAFailedCallForAnOutage(t *testing.T) {
+	needProxies(t)
+	script := filepath.Join(t.TempDir(), "failing.lua")
+	require.NoError(t, os.WriteFile(script, []byte(`core.httpclient = function() return { get = function() return { status = 0 } end } end`), 0o600))
+
+	const file = "haproxy.cfg"
+	config := strings.Replace(withLines(t, file, "Fail closed for logins"), "lua-load ", "lua-load "+script+"\nlua-load ", 1)
+	s := newSite(t, starter(file), config)
+
+	assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/items"))
+	assert.Equal(t, http.StatusServiceUnavailable, s.post(t, "/login").status)
+}
+
 func TestARequestThatMeetsTwoChecksIsChargedOnce(t *testing.T) {
 	twice := strings.NewReplacer(
 		"location @app {", "location @app { set $weir_then @inner; include weir/check.conf; } location @inner {",

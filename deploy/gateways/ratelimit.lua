@@ -134,7 +134,8 @@ local function ask(txn, url, headers, traced)
   if traced then add_trace(headers, txn) end
 
   local got = core.httpclient():get({ url = url, dst = "abns@weir", headers = headers, timeout = timeout_ms })
-  local answer = { status = got.status, headers = {}, body = got.body }
+  -- Since HAProxy 3.5, a call that fails in the client has the status 0.
+  local answer = { status = got.status == 0 and 503 or got.status, headers = {}, body = got.body }
   for name, values in pairs(got.headers or {}) do
     answer.headers[name] = values[0]
   end

@@ -13,15 +13,16 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// compareWithProxy runs the bare site with weir proxy as its upstream.
+// compareWithProxy runs the bare site with the guide's weir proxy as its upstream.
 func (st *stage) compareWithProxy(t *testing.T, bin string, whileUp, whileDown []step) {
 	// The proxy trusts the gateway's address, which is also the client's here.
 	node := guide.StartNode(t, bin, strings.ReplaceAll(policies, "[apiKey, ip]", "[apiKey]"))
-	proxy, err := testenv.Group(t).Start(harness.Program{Name: "proxy", Args: []string{
-		filepath.Join(bin, "weir"), "proxy", "--listen", st.address(proxyPort), "--admin-listen", st.address(proxyAdminPort),
-		"--app", "http://" + st.backends.addresses["app:3000"], "--node", node.URL,
-		"--trusted-proxies", "127.0.0.1", "--key-header", "X-Api-Key",
-	}})
+	section := guide.Read(t, "../../../docs/guides/reverse-proxies.md").Section(t, "Change the upstream").
+		Replace("127.0.0.1:8000", st.address(proxyPort), "app:3000", st.backends.addresses["app:3000"], "weir:8081", node.Addr)
+	command := strings.Fields(section.Blocks(t, "sh")[0] + " --admin-listen " + st.address(proxyAdminPort))
+	command[0] = filepath.Join(bin, command[0])
+
+	proxy, err := testenv.Group(t).Start(harness.Program{Name: "proxy", Args: command})
 	require.NoError(t, err)
 	require.NoError(t, proxy.AwaitURL(t.Context(), "http://"+st.address(proxyAdminPort)+"/readyz"))
 	st.start(t, false, map[string]string{"app:3000": st.address(proxyPort)})
