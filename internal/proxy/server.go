@@ -9,14 +9,29 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/memory"
 )
 
 // Only headers and idle connections time out, since a body or response may take any time.
 const (
-	headerTimeout  = 10 * time.Second // also for the TLS handshake
-	maxHeaderBytes = 64 << 10
+	headerTimeout = 10 * time.Second // including the TLS handshake
 	// idleTimeout exceeds the ten minutes for which cloud load balancers may reuse a connection.
 	idleTimeout = 11 * time.Minute
+)
+
+const (
+	maxHeaderBytes = 64 << 10
+	// maxHeaderLines is twice the default of Apache, Envoy and HAProxy. A parsed line takes far more memory than its text.
+	maxHeaderLines = 200
+	// maxFrameBytes bounds the read buffer of an HTTP/2 connection.
+	maxFrameBytes = 64 << 10
+)
+
+// The bounds of one HTTP/2 connection, which shrink with a memory limit below memory.Ample.
+const (
+	// maxStreams bounds its calls. Cancelled calls count while the app still works on them.
+	maxStreams      = 2000
+	maxUploadWindow = 1 << 20
 )
 
 const (
@@ -25,7 +40,7 @@ const (
 	pollInterval   = 10 * time.Millisecond
 )
 
-// NewServer returns the server for the app's port. h is a Proxy, or wraps one.
+// NewServer returns the server for the app's port. h is a Proxy, or wraps one. Start it with Serve.
 func NewServer(h http.Handler) *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -35,6 +50,11 @@ func NewServer(h http.Handler) *http.Server {
 	return &http.Server{
 		Handler: countPanics(h), Protocols: &protocols, DisableGeneralOptionsHandler: true, ErrorLog: quiet,
 		ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: maxHeaderBytes, IdleTimeout: idleTimeout,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams:          memory.Fit(maxStreams, memory.Ample),
+			MaxReceiveBufferPerConnection: max(memory.Fit(maxUploadWindow, memory.Ample), maxFrameBytes),
+			MaxReadFrameSize:              maxFrameBytes,
+		},
 	}
 }
 
