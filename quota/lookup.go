@@ -10,7 +10,8 @@ import (
 // lookup finds the policies that match a request without visiting the others. The tables of a group
 // yield candidates, and a matcher checks what the tables did not. Policies are named by their position in the set.
 type lookup struct {
-	all *group
+	policies []Policy
+	all      *group
 	// matchers are shared between policies, so that they stay in the CPU cache.
 	matchers []*matcher
 	// stages holds the stage of each policy.
@@ -20,7 +21,7 @@ type lookup struct {
 }
 
 func newLookup(policies []Policy, usable []int) *lookup {
-	l := &lookup{matchers: make([]*matcher, len(policies)), stages: make([]string, len(policies))}
+	l := &lookup{policies: policies, matchers: make([]*matcher, len(policies)), stages: make([]string, len(policies))}
 	var filings []*filing
 	for _, i := range usable {
 		p := &policies[i]
@@ -29,17 +30,17 @@ func newLookup(policies []Policy, usable []int) *lookup {
 			l.needsRoute = l.needsRoute || attribute == routeAttribute
 		}
 		match, ignoreCase := p.matching()
-		l.needsLowerRoute = l.needsLowerRoute || ignoreCase
+		l.needsLowerRoute = l.needsLowerRoute || ignoreCase || p.exempting().ignoreCase
 		filings = append(filings, &filing{policy: i, ignoreCase: ignoreCase, unfiled: match, undecided: maps.Clone(match)})
 	}
 	l.all = newGroup(filings)
 
 	shared := map[string]*matcher{}
 	for _, f := range filings {
-		p := &policies[f.policy]
-		identity := fmt.Sprintf("%q %t %q %t", f.undecided, f.ignoreCase, p.Except, p.IgnoreRouteCase)
+		except := policies[f.policy].exempting()
+		identity := fmt.Sprintf("%q %t %q %t %t", f.undecided, f.ignoreCase, except.entries, except.ignoreCase, except.ignoreGlobCase)
 		if shared[identity] == nil {
-			shared[identity] = newMatcher(f.undecided, f.ignoreCase, p.Except, p.IgnoreRouteCase)
+			shared[identity] = newMatcher(f.undecided, f.ignoreCase, except)
 		}
 		l.matchers[f.policy] = shared[identity]
 	}
@@ -48,7 +49,7 @@ func newLookup(policies []Policy, usable []int) *lookup {
 
 // find returns the matching policies in ascending order. It uses buffer's memory if that suffices.
 func (l *lookup) find(buffer []int, attributes map[string]string) []int {
-	found := l.findHandler(buffer, l.parse(attributes))
+	found := l.findRoute(buffer, l.parse(attributes))
 	if l.needsRoute && attributes[otherRoutePrefix+"1"] != "" {
 		found = l.withOtherRoutes(found, attributes)
 	}

@@ -166,7 +166,7 @@ type matcher struct {
 	except [][]condition
 }
 
-func newMatcher(match Conditions, matchIgnoresCase bool, except []Conditions, exceptIgnoresCase bool) *matcher {
+func newMatcher(match Conditions, matchIgnoresCase bool, except exemptions) *matcher {
 	compile := func(all Conditions, ignoreCase bool) (compiled []condition) {
 		for _, attribute := range slices.Sorted(maps.Keys(all)) {
 			compiled = append(compiled, newCondition(attribute, all[attribute], ignoreCase))
@@ -174,12 +174,14 @@ func newMatcher(match Conditions, matchIgnoresCase bool, except []Conditions, ex
 		return compiled
 	}
 	m := &matcher{match: compile(match, matchIgnoresCase)}
-	for _, exemption := range except {
-		compiled := compile(exemption, exceptIgnoresCase)
+	for _, exemption := range except.entries {
+		compiled := compile(exemption, except.ignoreCase)
 		for i := range compiled {
 			compiled[i].asSent = nil // "/public/../admin" is not exempt under "/public/*"
 			compiled[i].lowerAsSent = nil
-			compiled[i].lowerGlobs = nil
+			if !except.ignoreGlobCase {
+				compiled[i].lowerGlobs = nil
+			}
 		}
 		m.except = append(m.except, compiled)
 	}

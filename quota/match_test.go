@@ -50,6 +50,73 @@ func TestRootPathIsOptional(t *testing.T) {
 	assert.Len(t, single(t, `match: {route: "/users/{id}/posts"}, except: {route: /posts}`).Resolve(ambiguous), 1)
 }
 
+const quotaFields = "algorithm: quota, "
+
+func TestPHPReadingsOnlyAddRateLimits(t *testing.T) {
+	for _, c := range []struct{ fields, matching, others string }{
+		{`match: {route: POST /login}`, "POST /index.php/login|POST /App.PHP/Login/|POST //index%2Ephp%2Flogin|POST /login/index.php", "GET /index.php/login|POST /a.php/b.php/login|POST /a.phpx/login|POST /login/help.php"},
+		{`match: {route: POST /app.php}`, "POST /app.php|POST /app.php/x|POST /app.php/x/b.php/y", "POST /app.phpx|POST /x/app.php/y"},
+		{`match: {route: "/v1.2/users/{id}"}`, "GET /v1.2/index.php/users/7", "GET /v1.2/index.php/users"},
+		{`match: {route: /}`, "GET /index.php", "GET /about.php"},
+		{`except: {route: /health}`, "GET /index.php/health|GET /health/index.php", "GET /health"},
+		{`except: {route: "/admin/*"}`, "GET /index.php/admin/a", "GET /admin/index.php|GET /admin/a.php|GET /admin/a.php/b"},
+		{`except: {route: "*.css"}`, "GET /search.php/a.css", "GET /a.css"},
+		{`except: {route: [/status.php, "/remote.php/*"]}`, "GET /status.php/x|GET /index.php/status.php", "GET /status.php|GET /remote.php/dav"},
+		{`match: {route: /login}, except: {user: ""}`, "", "POST /index.php/login"},
+		{quotaFields + `match: {route: [/login, /app.php]}`, "POST /login|POST /app.php", "POST /index.php/login|POST /app.php/x"},
+		{quotaFields + `except: {route: /login}`, "POST /index.php/login", "POST /login"},
+	} {
+		t.Run(c.fields, func(t *testing.T) {
+			x := single(t, c.fields)
+			for want, routes := range []string{c.others, c.matching} {
+				for route := range strings.FieldsFuncSeq(routes, func(r rune) bool { return r == '|' }) {
+					assert.Len(t, x.Resolve(map[string]string{"route": route}), want, route)
+				}
+			}
+		})
+	}
+
+	ambiguous := map[string]string{"route": "GET /posts", "weir.route1": "GET /index.php/users/../posts"}
+	assert.Len(t, single(t, `match: {route: "/users/{id}/posts"}`).Resolve(ambiguous), 1)
+}
+
+func TestAQuotaLeavesEverySpellingToTheQuotaThatMatchesIt(t *testing.T) {
+	routes := []string{"GET /search", "HEAD /search", "GET /Search", "HEAD /Search", "POST /search"}
+	// want has each route's policies: m has the pattern under match, and e under except.
+	for _, c := range []struct{ fields, pattern, want string }{
+		{quotaFields, "GET /search", "m m m m e"},
+		{quotaFields, "HEAD /search", "e m e m e"},
+		{quotaFields, "GET *", "m m m m e"},
+		{quotaFields, "*/search", "m m m m m"},
+		{quotaFields + "ignoreRouteCase: true,", "GET /search", "m m m m e"},
+		{quotaFields + "ignoreRouteCase: false,", "GET /search", "m m e e e"},
+		{"", "GET /search", "m em em em e"},
+		{"ignoreRouteCase: true,", "GET /search", "m em m em e"},
+	} {
+		t.Run(c.fields+c.pattern, func(t *testing.T) {
+			x := index(t, fmt.Sprintf(`
+- { id: m, %s match: { route: %q }, key: k, limit: 1/day, onStoreFailure: open }
+- { id: e, %[1]s except: { route: %q }, key: k, limit: 1/day, onStoreFailure: open }`, c.fields, c.pattern))
+
+			got := make([]string, len(routes))
+			for i, route := range routes {
+				for _, l := range x.Resolve(map[string]string{"route": route}) {
+					got[i] += l.Policy.ID
+				}
+			}
+			assert.Equal(t, c.want, strings.Join(got, " "))
+		})
+	}
+
+	t.Run("beside a rate limit with the same except", func(t *testing.T) {
+		limits := index(t, `
+- { id: quota, algorithm: quota, except: { route: /search }, key: k, limit: 1/day, onStoreFailure: open }
+- { id: rate, except: { route: /search }, key: k, limit: 1/day, onStoreFailure: open }`).Resolve(map[string]string{"route": "GET /Search"})
+		require.Len(t, limits, 1)
+		assert.Equal(t, "rate", limits[0].Policy.ID)
+	})
+}
+
 // TestDocumentedExamples has the ordinary cases.
 func TestMatchEdgeCases(t *testing.T) {
 	for _, c := range []struct{ fields, attribute, matching, others string }{

@@ -52,7 +52,7 @@ func (l *lookup) withOtherRoutes(found []int, attributes map[string]string) []in
 		if !ok {
 			break
 		}
-		found = append(found, l.findHandler(nil, requestAt(read, other))...)
+		found = append(found, l.findRoute(nil, requestAt(read, other))...)
 	}
 	slices.Sort(found)
 	return slices.Compact(found)

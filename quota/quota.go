@@ -52,9 +52,9 @@ type Policy struct {
 	MatchAny Conditions `yaml:"-" json:"-"`
 	// Except exempts a request that meets all conditions of any one entry.
 	Except []Conditions `yaml:"except,omitempty,flow" json:"except,omitempty"`
-	// IgnoreRouteCase makes Except ignore the letter case of routes, as Match and Key do by default.
+	// IgnoreRouteCase makes a rate limit's Except ignore the letter case of routes, as Match and Key do by default.
 	IgnoreRouteCase bool `yaml:"ignoreRouteCase,omitempty" json:"ignoreRouteCase,omitempty"`
-	// ExactRouteCase makes Match and Key respect the letter case of routes. Documents write ignoreRouteCase: false.
+	// ExactRouteCase makes Match, Key and a quota's Except respect the letter case of routes. Documents write ignoreRouteCase: false.
 	ExactRouteCase bool `yaml:"-" json:"-"`
 	// Key holds the attributes to count by. Without one, all requests share the limit.
 	Key []string `yaml:"key,omitempty,flow" json:"key,omitempty"`

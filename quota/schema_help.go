@@ -9,7 +9,7 @@ var fieldHelp = map[string]string{
 	"description":     "A note of up to 1,000 bytes. Default: none.",
 	"match":           "Conditions that must all hold, such as { plan: [free, trial], route: POST /login }. Default: every request.",
 	"except":          "Conditions as in match, or a list of them. A request that meets all conditions of one entry is exempt. Default: none.",
-	"ignoreRouteCase": "Treat /LOGIN like /login: true in except too, false nowhere. Default: in match and key.",
+	"ignoreRouteCase": "Treat /LOGIN like /login: true in except too, false nowhere. Default: in match, key and a quota's except.",
 	"key":             "Attributes to count by, such as customer or [tenant, apiKey]. Default: all requests share one limit.",
 	"ipv4Prefix":      "Count an IPv4 address in ip by its network of this length, 8 to 31. Default: each address.",
 	"ipv6Prefix":      "Count an IPv6 address in ip by its network of this length, 8 to 64, or 128 for each address. Default: 64.",
