@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/envoyrules"
+	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/quota"
 )
@@ -65,6 +66,7 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 			}
 		case "weir.authorization":
 			request.keys = append(request.keys, headers.Credentials(value)...)
+			request.authorization = append(request.authorization, value)
 		default:
 			keys, values = append(keys, key), append(values, value)
 		}
@@ -93,8 +95,8 @@ func checkEntryName(name string) error {
 
 // httpEntries are the entries that become the attributes that other gateways send.
 type httpEntries struct {
-	method, path string
-	keys         []string
+	method, path        string
+	keys, authorization []string
 }
 
 func (h httpEntries) addTo(attributes map[string]string) error {
@@ -117,6 +119,7 @@ func (h httpEntries) addTo(attributes map[string]string) error {
 	if cmp.Or(h.keys...) != "" && attributes[directory.CustomerAttribute] != "" {
 		attributes[directory.KeyFromAttribute] = directory.KeyFromHeader
 	}
+	httpfields.SetKeyReadings(attributes, h.authorization, h.keys)
 	return headers.SetAPIKeys(attributes, h.keys)
 }
 

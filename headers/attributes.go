@@ -33,6 +33,7 @@ var ErrTooManyKeys = fmt.Errorf("the request carries more than %d different API 
 // Attributes returns route (for example "POST /auth/login"), ip, apiKey if the request
 // has a key, and the known attributes. Keys are hashed with HashAPIKey, and the route is set with SetRoute.
 // Beside a known customer, weir.keyFrom marks a key from the headers, which may be a session token.
+// weir.apiKeyReadings has the hashes of keys that Authorization may wrap, as Basic does.
 // With ErrTooManyKeys, the attributes hold the first keys only.
 func (r Request) Attributes() (map[string]string, error) {
 	attributes := map[string]string{"ip": r.Client}
@@ -41,7 +42,9 @@ func (r Request) Attributes() (map[string]string, error) {
 	}
 	var err error
 	if _, known := r.Known["apiKey"]; !known {
-		err = SetAPIKeys(attributes, r.keys())
+		keys, authorization := r.keys()
+		err = SetAPIKeys(attributes, keys)
+		httpfields.SetKeyReadings(attributes, authorization, keys)
 		if attributes["apiKey"] != "" && r.Known[directory.CustomerAttribute] != "" {
 			attributes[directory.KeyFromAttribute] = directory.KeyFromHeader
 		}
@@ -51,25 +54,27 @@ func (r Request) Attributes() (map[string]string, error) {
 	return attributes, err
 }
 
-// keys returns everything that the application might read as the request's key.
-func (r Request) keys() []string {
-	var keys []string
+// keys returns the request's keys as they were sent, and the lines of Authorization if that header counts.
+func (r Request) keys() (keys, authorization []string) {
 	switch {
 	case r.KeyHeader == "":
 		keys = withJoinedLines(r.inEverySpelling("X-Api-Key")...)
 	case !strings.EqualFold(r.KeyHeader, "Authorization"):
-		return withJoinedLines(r.inEverySpelling(r.KeyHeader)...)
+		return withJoinedLines(r.inEverySpelling(r.KeyHeader)...), nil
 	}
-	for _, line := range r.Header.Values("Authorization") {
+
+	authorization = r.Header.Values("Authorization")
+	for _, line := range authorization {
 		lines := []string{line}
-		if scheme, _, _ := strings.Cut(line, " "); strings.EqualFold(scheme, "Bearer") { // other schemes have commas of their own
+		scheme, rest, _ := strings.Cut(line, " ")
+		if strings.EqualFold(scheme, "Bearer") && strings.Contains(rest, ",") { // other schemes have commas of their own
 			lines = withJoinedLines(line)
 		}
 		for _, line := range lines {
 			keys = append(keys, Credentials(line)...)
 		}
 	}
-	return keys
+	return keys, authorization
 }
 
 // inEverySpelling returns the lines of a header, and then those of the headers that look like it.

@@ -18,7 +18,7 @@ type caller struct {
 	// customer is zero for a stranger.
 	customer lookup.Match
 	// others are further customers whose keys the request carries. The application may accept any of
-	// the keys, so each of them is charged too.
+	// the keys, so each of them is charged too. Each known reading is here, also one of customer.
 	others []otherCustomer
 	// sent has the attributes of a customer's request before the directory replaced any.
 	sent map[string]string
@@ -85,8 +85,8 @@ func (k *check) identifyAs(found []lookup.Match) {
 	k.sent = sent
 	k.customer = found[0]
 	k.customer.AddTo(k.Attributes)
-	for _, m := range found[1:] {
-		if m.ID != k.customer.ID {
+	for _, m := range found {
+		if m.Reading || m.ID != k.customer.ID {
 			k.addOtherCustomer(m)
 		}
 	}
@@ -112,8 +112,15 @@ func (pl *planner) planMatched(k *check, index *quota.Index) {
 // withLimitsOfOtherKeys adds the limits that the request's further or ended API keys bring.
 // The list stays sorted by policy id.
 func (k *check) withLimitsOfOtherKeys(limits []quota.Limit, index *quota.Index) []quota.Limit {
+	if k.customer.Reading {
+		limits = slices.DeleteFunc(limits, func(l quota.Limit) bool { return k.countsReading(l.Policy) })
+	}
+
 	for _, other := range k.others {
 		for _, l := range index.Resolve(other.attributes) {
+			if other.Reading && k.billedAsSent(l.Policy, other.ID) {
+				continue
+			}
 			if !slices.ContainsFunc(limits, func(have quota.Limit) bool { return have.Key == l.Key && have.Policy == l.Policy }) {
 				l.OtherAPIKey = other.Key
 				limits = append(limits, l)
@@ -126,6 +133,31 @@ func (k *check) withLimitsOfOtherKeys(limits []quota.Limit, index *quota.Index) 
 		return k.withLimitsOfStrangers(limits, index)
 	}
 	return limits
+}
+
+// countsReading reports whether a policy counts by a known reading in place of the key as it was sent, so that the
+// key has one limit and one override in every spelling. Of several keys, it is unknown which one the reading is from.
+func (k *check) countsReading(p *quota.Policy) bool {
+	return k.customer.Reading && p.Algorithm != quota.Quota && keyedByAPIKey(p) && k.sent[quota.OtherAPIKeys] == ""
+}
+
+// billedAsSent reports whether a quota ignores a reading that names this customer. The reading would give a usage row a twin.
+func (k *check) billedAsSent(p *quota.Policy, customer string) bool {
+	return p.Algorithm == quota.Quota && (customer == k.customer.ID || keyedByAPIKey(p))
+}
+
+func keyedByAPIKey(p *quota.Policy) bool { return slices.Contains(p.Key, directory.KeyAttribute) }
+
+// limitOf applies one policy to an identified request, whether or not it matches.
+func (k *check) limitOf(p *quota.Policy, index *quota.Index) (quota.Limit, bool) {
+	if !k.countsReading(p) {
+		return index.Limit(p.ID, k.Attributes)
+	}
+
+	reading := &k.others[0]
+	l, counted := index.Limit(p.ID, reading.attributes)
+	l.OtherAPIKey = reading.Key
+	return l, counted
 }
 
 // withLimitsOfStrangers adds the policies that the request would meet without its customer.

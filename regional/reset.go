@@ -66,7 +66,7 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 				return nil, fmt.Errorf("%w: attributes: policy %s counts by %s; add %[3]s=VALUE", quota.ErrInvalid, id, name)
 			}
 		}
-		if limit, ok := index.Limit(id, k.Attributes); ok {
+		if limit, ok := k.limitOf(p, index); ok {
 			limits = append(limits, limit)
 		}
 	}

@@ -24,6 +24,7 @@ const MAX_VALUE = 1024;
 const MAX_SEGMENT = 64;
 /** Unicode white space in UTF-8. */
 const SPACE = /[\t-\r ]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80/;
+const TOKEN = /^(?:bearer|token)[ \t][ ,;\t]*([^,;\t]*)/i;
 const ASCII = /^[ -~]*$/;
 
 const nodeCrypto = builtin?.("node:crypto");
@@ -57,7 +58,8 @@ export async function describe(request: HttpRequest, known: Record<string, strin
 export async function addKeys(attributes: Record<string, string>, request: HttpRequest, keyHeader: string | undefined): Promise<void> {
   if (attributes.apiKey !== undefined) return;
 
-  const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
+  const { sent, authorization } = keys(request, keyHeader?.toLowerCase());
+  const distinct = [...new Set(sent)].filter(Boolean);
   if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
   const [first, ...others] = hashAtOnce ? distinct.map(hashAtOnce) : await Promise.all(distinct.map(hash));
   if (!first) return;
@@ -66,22 +68,29 @@ export async function addKeys(attributes: Record<string, string>, request: HttpR
   if (others.length > 0) attributes["weir.otherApiKeys"] ??= others.join(",");
   // The header may hold a session token, which must not hide the customer as an unknown key.
   if (attributes.customer) attributes["weir.keyFrom"] = "header";
+
+  const readings = authorization.flatMap(keyReadings).filter((key) => key && !sent.includes(key));
+  if (readings.length === 0) return;
+  const hashes = [...new Set(readings)].slice(0, MAX_KEYS).map(async (key) => hashAtOnce?.(key) ?? hash(key));
+  attributes["weir.apiKeyReadings"] ??= (await Promise.all(hashes)).join(",");
 }
 
-/** Returns everything that the application might read as the request's key. */
-function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
-  const found: Bytes[] = [];
+/** Returns the request's keys as they were sent, and the lines of Authorization if that header counts. */
+function keys(request: HttpRequest, keyHeader: string | undefined): { sent: Bytes[]; authorization: Bytes[] } {
+  const sent: Bytes[] = [];
   if (keyHeader !== "authorization") {
     const name = keyHeader || "x-api-key";
     const others = lookAlikes(request, name).flatMap((other) => request.header(other));
-    for (const value of [...request.header(name), ...others.sort()]) found.push(...withJoinedLines(value));
-    if (keyHeader) return found;
+    for (const value of [...request.header(name), ...others.sort()]) sent.push(...withJoinedLines(value));
+    if (keyHeader) return { sent, authorization: [] };
   }
-  for (const value of request.header("authorization")) {
+
+  const authorization = request.header("authorization");
+  for (const value of authorization) {
     // Other schemes have commas of their own.
-    for (const line of /^bearer /i.test(value) ? withJoinedLines(value) : [value]) found.push(...credentials(line));
+    for (const line of /^bearer /i.test(value) ? withJoinedLines(value) : [value]) sent.push(...credentials(line));
   }
-  return found;
+  return { sent, authorization };
 }
 
 /** Returns the request's other spellings of a header's name. PHP reads X_Api_Key and X.Api.Key as X-Api-Key. */
@@ -102,6 +111,26 @@ function credentials(authorization: Bytes): Bytes[] {
   if (scheme === undefined || first === undefined) return words;
   const hasParameters = /=[^=]/.test(first) && scheme.toLowerCase() !== "bearer"; // as in Digest
   return words.slice(hasParameters ? -1 : 1);
+}
+
+/** Returns the token of Token and Bearer as Rails reads it, or the user and password of Basic. */
+function keyReadings(authorization: Bytes): Bytes[] {
+  const token = TOKEN.exec(authorization)?.[1];
+  if (token !== undefined) return [token.replace(/(?<! ) +$/, "").replace(/^(?:token=)?"?|"$/g, "")];
+  if (!/^basic[ \t]/i.test(authorization)) return [];
+
+  const [user = "", ...password] = decodeLeniently(authorization.slice("basic ".length)).split(":");
+  return [user, password.join(":")];
+}
+
+/** Decodes Base64 as Ruby does. It skips stray characters, needs no padding, and ignores what follows padding. */
+function decodeLeniently(text: Bytes): Bytes {
+  let digits = "";
+  for (const part of text.replace(/[^A-Za-z0-9+/=]/g, "").split("=")) {
+    digits += part;
+    if (digits.length % 4 >= 2) break;
+  }
+  return atob(digits.length % 4 === 1 ? digits.slice(0, -1) : digits);
 }
 
 function hash(key: Bytes): Promise<string> {

@@ -125,7 +125,8 @@ func (r *Reader) customer(ctx context.Context, q Query) (c directory.Customer, e
 func checkAttributes(c *directory.Customer, given map[string]string) error {
 	stored := lookup.With(nil, c)
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if value, has := stored[name]; has && value != given[name] || name == quota.OtherAPIKeys {
+		value, has := stored[name]
+		if (has && value != given[name]) || name == quota.OtherAPIKeys || name == directory.KeyReadingsAttribute {
 			return fmt.Errorf("%w: attributes: %s cannot be set for a balance; omit it", quota.ErrInvalid, name)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package httpfields reads attributes and costs from HTTP headers, passes the headers of a check on to a response,
+// Package httpfields reads attributes, API keys and costs from HTTP headers, passes the headers of a check on to a response,
 // and compares the names of headers.
 package httpfields
 

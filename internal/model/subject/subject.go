@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -72,7 +73,7 @@ type Secrets map[string]bool
 
 // SecretsOf returns the secret attributes of policies.
 func SecretsOf(policies []quota.Policy) Secrets {
-	secrets := Secrets{"apiKey": true, quota.OtherAPIKeys: true}
+	secrets := Secrets{"apiKey": true, quota.OtherAPIKeys: true, directory.KeyReadingsAttribute: true}
 	for i := range policies {
 		p := &policies[i]
 		for _, name := range slices.Concat(p.Key, p.Secret) {

@@ -19,8 +19,10 @@ type Match struct {
 	ID string
 	// Region is the home of the customer's global rate limits, or empty.
 	Region string
-	// Key is the request's API key that names the customer, as it was sent. It is empty for a match by id.
+	// Key is the request's API key that names the customer. It is empty for a match by id.
 	Key string
+	// Reading says that Key was not sent as it is, but is one of directory.KeyReadingsAttribute.
+	Reading bool
 	// EndedKey says that a match by id came with a key that was removed or has expired.
 	EndedKey bool
 
@@ -51,8 +53,8 @@ func (m *Match) AddTo(attributes map[string]string) {
 }
 
 // Identify appends a match for each of a request's API keys that names a customer at the given
-// time. If there is none, the customer attribute decides, unless the application itself passed
-// a key. t may be nil.
+// time, or else for each such reading of them. If there is none, the customer attribute decides,
+// unless the application itself passed a key. t may be nil.
 func (t *Table) Identify(found []Match, attributes map[string]string, at time.Time) []Match {
 	if t == nil {
 		return found
@@ -65,12 +67,15 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 
 	keys := appendAPIKeys(make([]string, 0, quota.MaxAPIKeys), attributes)
 	before := len(found)
-	for _, key := range keys {
-		if e, ok := t.key(key); ok && e.ends.inForce(at) {
-			r := decode(t.records.get(e.owner))
-			found = append(found, r.match(key, at))
+	found = t.appendMatches(found, keys, false, at)
+	if len(found) == before && len(keys) > 0 {
+		if list := attributes[directory.KeyReadingsAttribute]; list != "" {
+			readings := strings.SplitN(list, ",", quota.MaxAPIKeys)
+			found = t.appendMatches(found, readings, true, at)
+			keys = append(keys, readings...)
 		}
 	}
+
 	keyOfApplication := len(keys) > 0 && attributes[directory.KeyFromAttribute] != directory.KeyFromHeader
 	if len(found) > before || keyOfApplication {
 		return found
@@ -83,6 +88,18 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 	m := r.match("", at)
 	m.EndedKey = slices.ContainsFunc(keys, func(key string) bool { return t.hasEnded(key, &r) })
 	return append(found, m)
+}
+
+// appendMatches appends a match for each of the keys that is in force.
+func (c *content) appendMatches(found []Match, keys []string, readings bool, at time.Time) []Match {
+	for _, key := range keys {
+		if e, ok := c.key(key); ok && e.ends.inForce(at) {
+			m := decode(c.records.get(e.owner)).match(key, at)
+			m.Reading = readings
+			found = append(found, m)
+		}
+	}
+	return found
 }
 
 func appendAPIKeys(keys []string, attributes map[string]string) []string {

@@ -1,5 +1,6 @@
 """The attributes of an HTTP request, spelt as the Go middleware and the gateways spell them."""
 
+import base64
 import hashlib
 import re
 from collections.abc import Callable
@@ -14,6 +15,7 @@ from ._stage import Stage
 _MAX_KEYS = 4
 _MAX_VALUE = 1024
 _MAX_SEGMENT = 64
+_TOKEN = re.compile(rb"(?i:bearer|token)[ \t][ ,;\t]*([^,;\t]*)")
 
 
 class TooManyKeysError(InvalidRequestError):
@@ -56,13 +58,16 @@ def describe(
             attributes["weir.rootPath"] = _fit(request.root_path)
 
     if stage != "address" and known.get("apiKey") is None:
-        hashes = [hash_api_key(key) for key in dict.fromkeys(_keys(request, key_header)) if key]
+        keys, authorization = _keys(request, key_header)
+        hashes = [hash_api_key(key) for key in dict.fromkeys(keys) if key]
         if len(hashes) > _MAX_KEYS:
             raise TooManyKeysError(f"the request carries more than {_MAX_KEYS} different API keys; send one")
         if hashes:
             attributes["apiKey"] = hashes[0]
         if hashes[1:]:
             attributes["weir.otherApiKeys"] = ",".join(hashes[1:])
+        if readings := [key for line in authorization for key in _key_readings(line) if key and key not in keys]:
+            attributes["weir.apiKeyReadings"] = ",".join(map(hash_api_key, list(dict.fromkeys(readings))[:_MAX_KEYS]))
         if hashes and known.get("customer") not in (None, ""):
             attributes["weir.keyFrom"] = "header"  # a session's token must not hide the customer
     return attributes | fitted(known) if known else attributes
@@ -73,19 +78,20 @@ def fitted(attributes: Attributes) -> dict[str, str | int]:
     return {name: _fit(v) if isinstance(v, str) else v for name, v in as_sent(attributes).items()}
 
 
-def _keys(request: Request, key_header: str | None) -> list[bytes]:
-    """Return everything that the application might read as the request's key."""
+def _keys(request: Request, key_header: str | None) -> tuple[list[bytes], list[bytes]]:
+    """Return the request's keys as they were sent, and the lines of Authorization if that header counts."""
     name = (key_header or "x-api-key").lower()
     lines = [] if name == "authorization" else request.header(name) + request.look_alikes(name)
     keys = _with_joined_lines(lines, request.separator)
     if key_header and name != "authorization":
-        return keys
+        return keys, []
 
-    for value in request.header("authorization"):
+    authorization = request.header("authorization")
+    for value in authorization:
         # Other schemes have commas of their own.
         for line in _with_joined_lines([value], request.separator) if value.lower().startswith(b"bearer ") else [value]:
             keys += _credentials(line)
-    return keys
+    return keys, authorization
 
 
 def _with_joined_lines(values: list[bytes], separator: bytes) -> list[bytes]:
@@ -103,6 +109,25 @@ def _credentials(authorization: bytes) -> list[bytes]:
     if words[1].partition(b"=")[2].strip(b"=") and words[0].lower() != b"bearer":
         return words[-1:]  # a list of parameters, as in Digest
     return words[1:]
+
+
+def _key_readings(authorization: bytes) -> list[bytes]:
+    """Return the token of Token and Bearer as Rails reads it, or the user and password of Basic."""
+    if token := _TOKEN.match(authorization):
+        return [token[1].rstrip(b" ").removeprefix(b"token=").removeprefix(b'"').removesuffix(b'"')]
+    if authorization[:6].lower() in (b"basic ", b"basic\t"):
+        return _decode_leniently(authorization[6:]).split(b":", 1)
+    return []
+
+
+def _decode_leniently(text: bytes) -> bytes:
+    """Decode Base64 as Ruby does. It skips stray characters, needs no padding, and ignores what follows padding."""
+    digits = b""
+    for part in re.sub(rb"[^A-Za-z0-9+/=]", b"", text).split(b"="):
+        digits += part
+        if len(digits) % 4 >= 2:
+            break
+    return base64.b64decode((digits[:-1] if len(digits) % 4 == 1 else digits) + b"==")
 
 
 def _fit_route(route: bytes) -> str:
