@@ -33,7 +33,7 @@ func TestNoPageReplacesThePolicyOfAnother(t *testing.T) {
 func mergePolicies(t *testing.T, files []guide.PolicyFile) []quota.Policy {
 	t.Helper()
 	byID := map[string]quota.Policy{}
-	for _, file := range files {
+	for _, file := range guide.ExemptAllPlans(files) {
 		policies, err := quota.Parse([]byte(file.Text))
 		require.NoError(t, err, file.Guide)
 
@@ -88,19 +88,25 @@ func TestNoGuideLimitsTheRequestsOfAnother(t *testing.T) {
 	}
 }
 
-func TestOtherPlansLeavesOutThePlanOfEveryGuide(t *testing.T) {
-	policies := allPolicies(t)
-	index := quota.NewIndex(quota.Set{Policies: policies}, nil)
-	for _, p := range policies {
-		plan := p.Match["plan"]
-		if plan == "" {
+func TestOtherPlansExemptsOnlyThePlansOfItsOwnFile(t *testing.T) {
+	var guides []string
+	for _, file := range guide.PolicyFiles(t, "../docs/guides") {
+		policies, err := quota.Parse([]byte(file.Text))
+		require.NoError(t, err)
+		at := slices.IndexFunc(policies, func(p quota.Policy) bool { return p.ID == "other-plans" })
+		if at < 0 {
 			continue
 		}
+		guides = append(guides, file.Guide)
 
-		for _, l := range index.Resolve(map[string]string{"weir.known": "true", "customer": "acme", "plan": plan}) {
-			assert.NotEqual(t, "other-plans", l.Policy.ID, "the plan of %s", p.ID)
+		var defined []string
+		for _, p := range policies {
+			defined = append(defined, p.Conditions()["plan"]...)
 		}
+		slices.Sort(defined)
+		assert.ElementsMatch(t, slices.Compact(defined), policies[at].Except[0]["plan"], file.Guide)
 	}
+	assert.Contains(t, guides, "one-machine")
 }
 
 // A login passes the gateway, and then the app checks it.

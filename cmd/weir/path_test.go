@@ -79,6 +79,14 @@ func (r *pathReader) await(command, pattern string) {
 	}))
 }
 
+// awaitPlan waits until both nodes apply a policy to a customer, and no longer the catch-all.
+func (r *pathReader) awaitPlan(customer, policy string) {
+	r.t.Helper()
+	for _, node := range []string{"$NODE", "$NODE2"} {
+		r.await("weir explain "+customer+" --server "+node+" | grep -oE '^("+policy+"|other-plans) '", "^"+policy+"$")
+	}
+}
+
 func (r *pathReader) restart(name, serve string) {
 	r.weir.Stop()
 	r.weir = r.run(r.t, name, serve, r.ports...)
@@ -154,18 +162,21 @@ func (r *pathReader) sendInvoice() {
 		require.NoError(t, os.WriteFile(filepath.Join(r.Dir, file), []byte(page.Blocks(t, "yaml")[i]), 0o600))
 	}
 
-	page.Section(t, "Define the plans").Run(t, r.shell...)
-	r.await("weir explain globex --server $NODE", "business")
-	r.await("weir explain globex --server $NODE2", "business")
+	definePlans := func(heading string) {
+		page.Section(t, heading).Run(t, r.shell...)
+		r.do(page.Section(t, heading).Blocks(t, "sh")[0])
+	}
+
+	definePlans("Define the plans")
+	r.awaitPlan("globex", "business")
 	page.Section(t, "Use up a quota").Run(t, r.shell...)
 
 	r.await("weir usage export calls", `contoso,.*,1000,1000,`)
 	page.Section(t, "Sell a top-up").Run(t, r.shell...)
 	page.Section(t, "Read the usage").Run(t, r.shell...)
 
-	page.Section(t, "Sell prepaid credits").Run(t, r.shell...)
-	r.await("weir explain umbrella --server $NODE", "flex-credits")
-	r.await("weir explain umbrella --server $NODE2", "flex-credits")
+	definePlans("Sell prepaid credits")
+	r.awaitPlan("umbrella", "flex-credits")
 	page.Section(t, "Spend the credits").Run(t, r.shell...)
 
 	page.Section(t, "Run up an overage").Run(t, r.shell...)

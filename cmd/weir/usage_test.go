@@ -46,7 +46,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	}
 	const upgraded = "for _ in {1..600}; do weir explain contoso --server $NODE | grep -q ^business && break; sleep 0.1; done;"
 	page := guide.Read(t, "../../docs/guides/sell-api-plans.md").Replace("sleep 1;", upgraded).Replace(local...)
-	dev := exec.CommandContext(t.Context(), "bash", "-c", page.Blocks(t, "sh")[0])
+	dev := exec.CommandContext(t.Context(), "bash", "-c", page.Section(t, "Receive the events").Blocks(t, "sh")[0])
 	dev.Dir, dev.Env = dir, env
 	guide.Serve(t, dev, address(0))
 	awaitPlan := func(plan, customer string) {

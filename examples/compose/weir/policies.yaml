@@ -5,6 +5,6 @@ policies:
   - { id: pro-monthly, match: { plan: pro, customer: "*" }, key: customer, algorithm: quota, meter: calls, limit: 1000000, period: month, onStoreFailure: local }
   # A blank or mistyped plan gets this limit. List your own plans under except.
   - { id: other-plans, match: { weir.known: "true" }, key: customer, limit: 100/day, onStoreFailure: local,
-      except: { plan: [free, pro, starter, business, team, flex, annual, trial, closed] } }
+      except: { plan: [free, pro] } }
   # This also limits requests with an invented API key, or with none.
   - { id: address, key: [ip], onMissingKey: skip, limit: "1200/min, burst 300", onStoreFailure: local }

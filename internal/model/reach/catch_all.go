@@ -13,26 +13,36 @@ import (
 
 const planAttribute = "plan"
 
-// caughtPlan has policies of its own, but the catch-all for unknown plans limits it too.
-type caughtPlan struct{ catchAll, plan string }
+// reachOverPlans describes a policy that limits all customers except those of some plans.
+type reachOverPlans struct {
+	// caught are the plans that have policies of their own, and that it limits too.
+	caught []string
+	// isCatchAll says that it exempts several plans, and more than it leaves. One that exempts only a few is a limit for everybody else.
+	isCatchAll bool
+}
 
-// newCaughtPlans warns of those that a change creates.
+// newCaughtPlans warns of the plans that a change puts under a catch-all, however many it adds.
 func newCaughtPlans(before, after []quota.Policy) (warnings []string) {
-	former := caughtPlans(before)
-	for _, c := range caughtPlans(after) {
-		if slices.Contains(former, c) {
+	former := reachesOverPlans(before)
+	current := reachesOverPlans(after)
+
+	for i := range after {
+		p := &after[i]
+		if !former[p.ID].isCatchAll && !current[p.ID].isCatchAll {
 			continue
 		}
-		at := slices.IndexFunc(after, func(p quota.Policy) bool { return p.ID == c.catchAll })
-		warnings = append(warnings, fmt.Sprintf("%s: also limits plan %q, to %s. To give that plan only its own limits, add it to the except list of %[1]s.",
-			c.catchAll, c.plan, limitText(&after[at])))
+		for _, plan := range current[p.ID].caught {
+			if !slices.Contains(former[p.ID].caught, plan) {
+				warnings = append(warnings, fmt.Sprintf("%s: also limits plan %q, to %s. To give that plan only its own limits, add it to the except list of %[1]s.",
+					p.ID, plan, limitText(p)))
+			}
+		}
 	}
 	return warnings
 }
 
-// caughtPlans takes a policy for a catch-all if it exempts more plans than it leaves. One that
-// exempts only a few is a limit for everybody else.
-func caughtPlans(policies []quota.Policy) (found []caughtPlan) {
+// reachesOverPlans returns them by the policy's id.
+func reachesOverPlans(policies []quota.Policy) map[string]reachOverPlans {
 	plans := map[string]bool{}
 	for i := range policies {
 		for _, plan := range policies[i].Conditions()[planAttribute] {
@@ -41,6 +51,7 @@ func caughtPlans(policies []quota.Policy) (found []caughtPlan) {
 	}
 	delete(plans, "")
 
+	found := map[string]reachOverPlans{}
 	for i := range policies {
 		p := &policies[i]
 		exempt := exemptPlans(p)
@@ -51,12 +62,7 @@ func caughtPlans(policies []quota.Policy) (found []caughtPlan) {
 		caught := slices.DeleteFunc(slices.Sorted(maps.Keys(plans)), func(plan string) bool {
 			return countMissed(planAttribute, quota.Patterns{plan}, exempt) == 0
 		})
-		if len(caught) >= len(exempt) {
-			continue
-		}
-		for _, plan := range caught {
-			found = append(found, caughtPlan{p.ID, plan})
-		}
+		found[p.ID] = reachOverPlans{caught: caught, isCatchAll: len(exempt) > max(1, len(caught))}
 	}
 	return found
 }

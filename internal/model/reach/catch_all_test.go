@@ -1,6 +1,7 @@
 package reach_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,4 +39,11 @@ func TestAChangeWarnsOfAPlanThatTheCatchAllLimits(t *testing.T) {
 			assert.Empty(t, reach.Unintended(after), "--strict passes")
 		})
 	}
+
+	t.Run("as many new plans as it exempts", func(t *testing.T) {
+		const catchAll = `{id: other-plans, key: customer, limit: 100/day, onStoreFailure: local, except: {plan: [free, pro]}}`
+		after := parse(t, catchAll+", "+scale+", "+strings.ReplaceAll(scale, "scale", "team"))
+
+		assert.Len(t, reach.Warnings(parse(t, catchAll), after), 2)
+	})
 }

@@ -3,6 +3,7 @@ package guide
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,7 +23,28 @@ var (
 	policyList = regexp.MustCompile(`^(x-.*\n)*policies:`)
 	// furtherPolicy is a line to append to the file before it.
 	furtherPolicy = regexp.MustCompile(`^  - \{.* id: `)
+	// planOfPolicy finds the plan that a policy is for, and exemptPlans the list of the catch-all.
+	planOfPolicy = regexp.MustCompile(`match: \{ plan: (\w+)`)
+	exemptPlans  = regexp.MustCompile(`(id: other-plans,.*\s+except: \{ plan: )\[.*?\]`)
 )
+
+// ExemptAllPlans lists the plans of all files in other-plans, as the guides tell a reader who follows several.
+func ExemptAllPlans(files []PolicyFile) (edited []PolicyFile) {
+	var plans []string
+	for _, file := range files {
+		for _, found := range planOfPolicy.FindAllStringSubmatch(file.Text, -1) {
+			plans = append(plans, found[1])
+		}
+	}
+	slices.Sort(plans)
+	list := strings.Join(slices.Compact(plans), ", ")
+
+	for _, file := range files {
+		file.Text = exemptPlans.ReplaceAllString(file.Text, "${1}["+list+"]")
+		edited = append(edited, file)
+	}
+	return edited
+}
 
 // PolicyFiles returns those of all guides in a folder.
 func PolicyFiles(tb testing.TB, dir string) (files []PolicyFile) {
