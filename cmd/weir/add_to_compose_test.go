@@ -237,6 +237,25 @@ func TestComposeFilesRotateEveryLog(t *testing.T) {
 	}
 }
 
+// docker compose down --volumes leaves a volume that only an inactive profile uses.
+func TestComposeExampleMountsEveryVolumeWithoutAProfile(t *testing.T) {
+	var all, active []string
+	for _, service := range readExample(t, "../../examples/compose/compose.yaml", t.TempDir()) {
+		for _, volume := range service.Volumes {
+			name, _, _ := strings.Cut(volume, ":")
+			if strings.HasPrefix(name, "./") {
+				continue
+			}
+			all = append(all, name)
+			if len(service.Profiles) == 0 {
+				active = append(active, name)
+			}
+		}
+	}
+	require.Contains(t, all, "weir-invoices")
+	assert.Subset(t, active, all)
+}
+
 // Docker reads all of its standard input, whether the command does or not.
 func TestTheGuidesFunctionWorksInALoop(t *testing.T) {
 	const docker = `docker() { echo "${*: -1}:$(cat)"; }`

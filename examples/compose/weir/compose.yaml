@@ -82,6 +82,9 @@ services:
   weir-ready:
     build: jobs
     command: [curl, --fail, --silent, --show-error, --retry, "10", --retry-delay, "1", --retry-connrefused, "http://weir:8081/readyz"]
+    volumes:
+      # `down --volumes` would miss a volume that only an inactive profile uses.
+      - weir-invoices:/var/lib/invoices
     depends_on:
       weir-policies: { condition: service_completed_successfully, required: false }
     logging: *logging
