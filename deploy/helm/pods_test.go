@@ -204,11 +204,21 @@ func TestExamplesRunTheRealBinary(t *testing.T) {
 		require.NoError(t, os.WriteFile(rotating, []byte(strings.Repeat("old", 16)+"\r\n"+strings.Repeat("new", 16)+"\n"), 0o600))
 		h.install(t, "trial", example(t, "trial"))
 		doctor := h.command(t, h.tests[0].Name, h.tests[0].Spec)
+		node := "export WEIR_SERVER=http://" + loopback(h.ports["trial"].node) + "\n"
+		steps := h.page.Section(t, "Try it").Replace(
+			"kubectl -n weir-trial exec deployment/weir-coordinator -- ", "", "kubectl -n weir-trial exec -i deployment/weir-node -- ", "",
+			"/etc/weir/postgres/url", h.secrets["weir-postgres"]["url"]).Blocks(t, "sh")[1]
+		create, check, _ := strings.Cut(steps, "sleep 10\n")
+		token, err := h.shell(t, create+`echo "token=$token"`)
+		require.NoError(t, err, token)
+
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
-			out, err := h.shell(t, strings.Join(doctor.Args, " ")+"; weir check apiKey=test --server http://"+loopback(h.ports["trial"].node))
+			out, err := h.shell(t, strings.Join(doctor.Args, " ")+"\n"+node+token+check)
 			require.NoError(c, err, out)
 			require.Contains(c, out, "source: store")
 		}, time.Minute, 100*time.Millisecond)
+		out, _ := h.shell(t, node+"weir check apiKey=test")
+		require.Contains(t, out, "an API token is missing")
 	})
 	t.Run("three regions", func(t *testing.T) {
 		regions := []string{"us-east", "eu-west", "ap-south"}

@@ -1,7 +1,6 @@
-# A first try on the stores of deploy/helm/trial-stores.yaml, without TLS. Any pod of the namespace may call the nodes.
+# A first try on the stores of deploy/helm/trial-stores.yaml, without TLS.
 region: trial
 image: { repository: registry.example/weir, tag: v1 }
-auth: none
 tls: { enabled: false }
 redis: { addresses: [trial-redis:6379], deadline: 100ms }
 node:
