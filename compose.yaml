@@ -18,10 +18,13 @@ services:
     hostname: weir
     environment:
       WEIR_BIND: 0.0.0.0
+      WEIR_AUTH: ${WEIR_AUTH:-required}
+      WEIR_SUPPLY_TOKEN_FILE: compose:caller:/run/secrets/caller_token
       WEIR_SNAPSHOT: /var/lib/weir/snapshot.json
       WEIR_REDIS: redis:6379
       WEIR_POSTGRES: postgres://weir@postgres:5432/weir?sslmode=disable
       PGPASSWORD: ${POSTGRES_PASSWORD:-weir}
+    secrets: [caller_token]
     ports:
       - 127.0.0.1:8080:8080 # console and CLI
       - 127.0.0.1:8081:8081 # checks over HTTP
@@ -62,6 +65,11 @@ services:
       - postgres:/var/lib/postgresql
     logging: *logging
     restart: unless-stopped
+
+secrets:
+  # Without this file, `up` stops before it replaces anything. For a first start, the guide creates it.
+  # Before an upgrade from 0.12.0, follow CHANGELOG.md instead: a gateway that lacks a token would get 401.
+  caller_token: { file: secrets/caller-token }
 
 volumes:
   weir:

@@ -14,7 +14,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -48,7 +47,7 @@ func oneMachine(t *testing.T, names ...string) (node string) {
 	}})
 	require.NoError(t, err)
 	require.NoError(t, serve.AwaitURL(t.Context(), "http://"+coordinator+"/readyz"))
-	log, err := serve.Log()
+	token, err := harness.AdminToken(t.Context(), weir, postgres.URL)
 	require.NoError(t, err)
 
 	plans := guide.Read(t, "../docs/guides/one-machine.md").Replace("/min,", "/hour,").Section(t, "Add plans and customers")
@@ -59,7 +58,7 @@ func oneMachine(t *testing.T, names ...string) (node string) {
 	policies, sheet := filepath.Join(group.Dir, "policies.yaml"), filepath.Join(group.Dir, "customers.csv")
 	require.NoError(t, os.WriteFile(policies, []byte(plans.Blocks(t, "yaml")[0]), 0o600))
 	require.NoError(t, os.WriteFile(sheet, customers, 0o600))
-	env := []string{"WEIR_SERVER=http://" + coordinator, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+	env := []string{"WEIR_SERVER=http://" + coordinator, "WEIR_TOKEN=" + token}
 	for _, command := range []string{"policy apply -f " + policies, "customer import " + sheet, "block --api-key key-of-anna"} {
 		run(t, shell(t, group.Dir, weir+" "+command, env...))
 	}

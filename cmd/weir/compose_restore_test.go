@@ -123,7 +123,7 @@ func (p *composeProject) runRestoreGuide() {
 		t.Log("Weir runs on the new machine before the restore; with policies and customers:", tried)
 		p.deleteVolumes()
 		p.do("docker compose up --wait")
-		asFirstAdmin := regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(logOf(t, p.weir)) + " weir "
+		asFirstAdmin := "WEIR_TOKEN=" + p.do("weir token bootstrap first") + " weir "
 		p.do(asFirstAdmin + "block ip=192.0.2.1")
 		refusal := "no live node has kept"
 		if tried {

@@ -70,7 +70,13 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	}
 	redis, err := m.Redis(t.Context(), harness.RedisOptions{Name: "redis", Config: settings})
 	require.NoError(t, err)
-	local := strings.NewReplacer("postgres:5432", database, "redis:6379", redis.Addr, "/var/lib/weir", m.Dir, "0.0.0.0", "127.0.0.1")
+	start := m.page.Section(t, "Start Weir")
+	prepare, _, _ := strings.Cut(start.Blocks(t, "sh")[0], "docker compose up")
+	_, err = m.output(t.Context(), "set -e\n"+prepare)
+	require.NoError(t, err)
+	secrets := readExample(t, "../../compose.yaml", t.TempDir())["weir"].mounts[:2]
+	local := strings.NewReplacer("postgres:5432", database, "redis:6379", redis.Addr, "/var/lib/weir", m.Dir, "0.0.0.0", "127.0.0.1",
+		secrets[0], filepath.Join(m.Dir, strings.TrimPrefix(secrets[1], "../../")))
 	for name, value := range services["weir"].Environment {
 		m.shell = append(m.shell, name+"="+local.Replace(value))
 	}
@@ -99,7 +105,6 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 		assert.NotContains(t, err.Error(), "waiting")
 	}
 
-	start := m.page.Section(t, "Start Weir")
 	function, login, _ := strings.Cut(start.Blocks(t, "sh")[1], "\n)\n")
 	host, port, err := net.SplitHostPort(database)
 	require.NoError(t, err)
@@ -115,9 +120,10 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	require.NoError(t, err)
 	m.shell = append(m.shell, "WEIR_TOKEN="+token)
 	start.Run(t, m.shell...)
-	_, err = m.output(t.Context(), regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(logOf(t, weir))+" weir token list")
-	require.Error(t, err, "the token in the log is revoked")
+	assert.NotContains(t, logOf(t, weir), "WEIR_TOKEN")
+	m.awaitCommand(t, weir, "weir token list | grep '^compose  *caller'")
 	m.runTrial(t, weir)
+	assert.Equal(t, "401 401", m.callWithoutToken(t, "Refund")+" "+m.callWithoutToken(t, "Settle"))
 	findings, err := m.output(t.Context(), "weir doctor || true")
 	require.NoError(t, err)
 	assert.Contains(t, findings, "passed: ")
@@ -135,6 +141,14 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	nginx := project.turnOnTLS()
 	project.reachesItsOwnNode()
 	project.moveWithTLS(nginx)
+}
+
+// callWithoutToken returns the status with which the node answers a stranger.
+func (m *machine) callWithoutToken(t *testing.T, method string) string {
+	t.Helper()
+	status, err := m.output(t.Context(), "curl -s -o /dev/null -w '%{http_code}' --json '{}' http://"+m.node+"/weir.v1.LimiterService/"+method)
+	require.NoError(t, err)
+	return status
 }
 
 // initializeAsTheImage creates the user and database that the official image would, and stops

@@ -89,7 +89,7 @@ func (p *composeProject) moveWithTLS(nginx string) {
 
 	p.do("touch .env\n" + steps[0] + steps[1] + steps[2])
 	p.deleteVolumes()
-	p.do("mkdir old && mv .env etc secret compose.override.yaml *.dump *.key *.pem *.tar *.token old")
+	p.do("mkdir old && mv .env etc secret secrets compose.override.yaml *.dump *.key *.pem *.tar *.token old")
 	p.do(strings.Join(steps[3:], ""))
 
 	p.await("weir explain ip=203.0.113.8 --server https://"+p.node, "(?i)blocked")

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -71,7 +74,7 @@ func (s *session) start() {
 	log, err := os.Create(s.logFile)
 	require.NoError(s.t, err)
 	defer log.Close()
-	s.Stdout = log
+	s.Stdout = cmp.Or[io.Writer](s.Stdout, log)
 	s.Stderr = log
 
 	// If the tests run under nohup, the server would inherit that SIGHUP is ignored. It inherits no handler.
@@ -136,6 +139,32 @@ func (s *session) openTerminal() (window *os.File) {
 	s.Stdin = terminal
 	s.SysProcAttr.Setctty = true
 	return window
+}
+
+func TestServePrintsItsFirstAdminTokenOnATerminal(t *testing.T) {
+	t.Parallel()
+	const viewer = "viewer-0123456789abcdefghijklm"
+	coordinator := testenv.Address(t)
+	s := newSession(t, "serve", "")
+	s.Args = append(s.Args, "--coordinator-listen", coordinator, "--supply-token-file", "job:viewer:"+fileWith(t, viewer))
+	window := s.openTerminal()
+	defer window.Close()
+	s.Stdout = s.Stdin.(*os.File)
+	s.start()
+	require.NotContains(t, s.log(), "admin token")
+
+	var admin string
+	for lines := bufio.NewScanner(window); admin == "" && lines.Scan(); {
+		_, admin, _ = strings.Cut(lines.Text(), "export WEIR_TOKEN=")
+	}
+
+	s.awaitLog("coordinator is up")
+	for _, token := range []string{admin, viewer} {
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			_, err := harness.Output(exec.CommandContext(t.Context(), s.Path, "audit", "--server", "http://"+coordinator, "--token", token))
+			assert.NoError(c, err)
+		}, time.Minute, 50*time.Millisecond)
+	}
 }
 
 func TestClosingTheTerminalStopsAServerInOrder(t *testing.T) {

@@ -189,15 +189,16 @@ func TestServeOnARecreatedDatabaseSaysThatOldPoliciesDecide(t *testing.T) {
 	var env []string
 	serveOnNewDatabase := func(name string) *harness.Process {
 		coordinator := testenv.Address(t)
+		database := testenv.Postgres(t)
 		p, err := group.Start(harness.Program{Name: name, Args: []string{
-			filepath.Join(bin, "weir"), "serve", "--postgres", testenv.Postgres(t), "--redis", redis.Addr, "--snapshot", filepath.Join(group.Dir, "snapshot"),
+			filepath.Join(bin, "weir"), "serve", "--postgres", database, "--redis", redis.Addr, "--snapshot", filepath.Join(group.Dir, "snapshot"),
 			"--listen", node, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t), "--coordinator-listen", coordinator, "--coordinator-gossip", testenv.Address(t),
 		}})
 		require.NoError(t, err)
 		require.NoError(t, p.AwaitURL(t.Context(), "http://"+coordinator+"/readyz"))
-		log, err := p.Log()
+		token, err := harness.AdminToken(t.Context(), filepath.Join(bin, "weir"), database)
 		require.NoError(t, err)
-		env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "WEIR_SERVER=http://" + coordinator, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+		env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "WEIR_SERVER=http://" + coordinator, "WEIR_TOKEN=" + token}
 		return p
 	}
 	apply := func(id string) string {

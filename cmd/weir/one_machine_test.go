@@ -1,8 +1,7 @@
 package main
 
 import (
-	"context"
-	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,8 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
@@ -63,10 +60,16 @@ func TestOneMachineGuide(t *testing.T) {
 	serve := m.page.Replace("localhost:6379", redis.Addr).Section(t, "Run it without Docker").Blocks(t, "sh")[0]
 	weir := m.run(t, "first", serve, m.ports...)
 	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+m.coordinator+"/readyz"))
-	token := regexp.MustCompile(`export (WEIR_TOKEN=weir_\w+)`).FindStringSubmatch(logOf(t, weir))
-	require.NotNil(t, token, logOf(t, weir))
 	assert.NotContains(t, logOf(t, weir), "beyond loopback")
-	m.shell = append(m.shell, token[1])
+
+	t.Log("without a terminal, the log has a command in place of a token")
+	assert.Contains(t, logOf(t, weir), "weir token bootstrap NAME --postgres URL")
+	assert.NotContains(t, logOf(t, weir), "WEIR_TOKEN")
+	_, err = m.output(t.Context(), "weir token create stranger --role admin")
+	require.ErrorContains(t, err, "weir token bootstrap", "other users of the host cannot take the first token")
+	m.logIn(t)
+
+	m.page = m.page.Replace(" --token-file secrets/caller-token", "")
 	m.runTrial(t, weir)
 	assertMembersOnly(t, m.coordinator, m.node)
 
@@ -80,9 +83,18 @@ func TestOneMachineGuide(t *testing.T) {
 	require.NoError(t, postgres.Start())
 	m.awaitLook(t, weir, m.node, "key-of-acme", 999_998)
 	m.page.Section(t, "Read the usage").Run(t, m.shell...)
-	assert.NotContains(t, logOf(t, weir), "WEIR_TOKEN")
+	assert.NotContains(t, logOf(t, weir), "admin token")
 
 	m.followPath(t, weir, postgres, redis)
+}
+
+// logIn creates the reader's admin token, as the guide does for a service.
+func (m *machine) logIn(t *testing.T) {
+	t.Helper()
+	command := regexp.MustCompile("weir token bootstrap [^`]+").FindString(string(m.page.Section(t, "Run it as a service")))
+	token, err := m.output(t.Context(), command)
+	require.NoError(t, err)
+	m.shell = append(m.shell, "WEIR_TOKEN="+token)
 }
 
 func logOf(t *testing.T, p *harness.Process) string {
@@ -103,16 +115,7 @@ func (m *machine) run(t *testing.T, name, command string, env ...string) *harnes
 // awaitLook waits until a key has so much left of the monthly quota.
 func (m *machine) awaitLook(t *testing.T, weir *harness.Process, node, key string, left int64) {
 	t.Helper()
-	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)
-	require.NoError(t, weir.Await(t.Context(), func(ctx context.Context) error {
-		a, err := client.Check(ctx, &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"apiKey": key}})
-		for _, d := range a.GetDecisions() {
-			if d.GetPolicy() == "pro-monthly" && d.GetRemaining() == left {
-				return nil
-			}
-		}
-		return errors.Join(err, errors.New("the look is "+a.String()))
-	}))
+	m.awaitCommand(t, weir, fmt.Sprintf("weir explain apiKey=%s --server http://%s | grep 'pro-monthly .* %d of '", key, node, left))
 }
 
 func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
@@ -153,6 +156,7 @@ func TestServeRefusesMistakes(t *testing.T) {
 		"":                                      "set the database URL with --postgres",
 		"--postgres=x --bind=localhost:80":      `--bind: "localhost:80" is no IP address`,
 		"--postgres=x --coordinator-listen=808": `--coordinator-listen: "808" has no port`,
+		"--postgres=x --bind=0.0.0.0":           "--auth: is not set, and other hosts can connect to --listen and --grpc",
 		"--policies=policies.yaml":              "unknown flag: --policies",
 	} {
 		var out strings.Builder

@@ -14,6 +14,11 @@ import (
 )
 
 func (c *cli) servers() (commands []*cobra.Command) {
+	single := &app.SingleConfig{}
+	if isTerminal(c.root.OutOrStdout()) {
+		single.Terminal = c.out
+	}
+
 	for _, s := range []struct {
 		use, short, logLevel string
 		server               interface {
@@ -21,7 +26,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 			Run(ctx context.Context) error
 		}
 	}{
-		{"serve", "Run a node and a coordinator in one process, for one machine", "info", &app.SingleConfig{Out: c.out}},
+		{"serve", "Run a node and a coordinator in one process, for one machine", "info", single},
 		{"regional", "Run a limiter node", "info", &app.RegionalConfig{}},
 		{"coordinator", "Run a coordinator", "info", &app.CoordinatorConfig{}},
 		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", "info", &app.ProxyConfig{}},

@@ -31,12 +31,12 @@ func TestServeAnnouncesNothingUnlessItHasEveryPort(t *testing.T) {
 
 		assert.Contains(t, logOf(t, weir), "--"+flag+": listen "+network+" "+taken)
 		assert.Equal(t, strings.HasSuffix(flag, "gossip"), strings.Contains(logOf(t, weir), "--gossip-advertise"))
-		assert.NotRegexp(t, "is up|WEIR_TOKEN", logOf(t, weir))
+		assert.NotRegexp(t, "is up|admin token", logOf(t, weir))
 	}
 
 	weir := m.run(t, "free", serve, m.ports...)
 	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+m.coordinator+"/readyz"))
-	assert.Contains(t, logOf(t, weir), "WEIR_TOKEN", "the first start that succeeds shows the token")
+	assert.Contains(t, logOf(t, weir), "admin token", "the first start that succeeds offers one")
 }
 
 func occupy(t *testing.T, network, address string) io.Closer {

@@ -55,10 +55,8 @@ func (h *homeServers) serve(name string, env ...string) (node *harness.Server, s
 	require.NoError(t, err)
 	require.NoError(t, process.AwaitURL(t.Context(), "http://"+coordinator+"/readyz"))
 
-	// The log continues that of earlier processes with this name.
-	if token := regexp.MustCompile(`(?s).*WEIR_TOKEN=(\w+)`).FindStringSubmatch(logOf(t, process)); token != nil {
-		h.Token = token[1]
-	}
+	h.Token, err = harness.AdminToken(t.Context(), h.Binary, h.postgres.URL)
+	require.NoError(t, err)
 	return &harness.Server{Process: process, URL: "http://" + listen}, "http://" + coordinator
 }
 

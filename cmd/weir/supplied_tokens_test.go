@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/harness"
-	"github.com/weirhq/weir/internal/test/testenv"
 )
 
 // supply writes a new value into a token's file.
@@ -82,17 +81,6 @@ func TestServeTakesTokensFromFiles(t *testing.T) {
 	for _, secret := range []string{"WEIR_TOKEN", admin, first, second} {
 		assert.NotContains(t, logOf(t, weir), secret)
 	}
-}
-
-func TestServePrintsAnAdminTokenUnlessOneIsSupplied(t *testing.T) {
-	t.Parallel()
-	m, postgres := newMachine(t)
-	m.supply(t, "job")
-	weir := m.run(t, "weir", "weir serve --snapshot snapshot.json --postgres '"+postgres.URL+"' --redis "+testenv.Address(t)+
-		" --supply-token-file job:viewer:job", m.ports...)
-
-	m.awaitCommand(t, weir, "weir audit --token-file job")
-	assert.Contains(t, logOf(t, weir), "export WEIR_TOKEN=weir_")
 }
 
 func TestCoordinatorTakesTokensFromFilesOnceItHasItsTables(t *testing.T) {

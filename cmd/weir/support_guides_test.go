@@ -27,9 +27,7 @@ func TestSupportGuides(t *testing.T) {
 	serve := m.page.Replace("localhost:6379", redis.Addr).Section(t, "Run it without Docker").Blocks(t, "sh")[0]
 	weir := m.run(t, "weir", serve, m.ports...)
 	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+m.coordinator+"/readyz"))
-	token := regexp.MustCompile(`export (WEIR_TOKEN=weir_\w+)`).FindStringSubmatch(logOf(t, weir))
-	require.NotNil(t, token, logOf(t, weir))
-	m.shell = append(m.shell, token[1])
+	m.logIn(t)
 
 	plans := m.page.Section(t, "Add plans and customers")
 	require.NoError(t, os.WriteFile(filepath.Join(m.Dir, "policies.yaml"), []byte(plans.Blocks(t, "yaml")[0]), 0o600))

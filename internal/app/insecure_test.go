@@ -68,7 +68,7 @@ func TestAClusterBeyondLoopbackNeedsASecret(t *testing.T) {
 		"regional --policies=FILE --listen=:0 --grpc=:0":            "",
 	} {
 		t.Run(commandLine, func(t *testing.T) {
-			err := startAndStop(t, commandLine)
+			err := startAndStop(t, commandLine+" --auth=none")
 
 			if refused == "" {
 				require.NoError(t, err)
@@ -76,6 +76,34 @@ func TestAClusterBeyondLoopbackNeedsASecret(t *testing.T) {
 			}
 			require.ErrorIs(t, err, quota.ErrInvalid)
 			assert.Regexp(t, ": "+refused+": other hosts .*--secret-file.*--insecure", err.Error())
+		})
+	}
+}
+
+func TestANodeWithACoordinatorNeedsAChoiceOfAuthBeyondLoopback(t *testing.T) {
+	t.Parallel()
+	const node = "regional --coordinator=http://DOWN "
+	for commandLine, refused := range map[string]string{
+		node + "--secret=s --listen=:0":           "--listen",
+		node + "--secret=s --grpc=[::]:0":         "--grpc",
+		node + "--insecure --listen=:0 --grpc=:0": "--listen and --grpc",
+
+		node:                            "",
+		node + "--secret=s --gossip=:0": "",
+		node + "--secret=s --listen=:0 --auth=none":      "",
+		node + "--secret=s --listen=:0 --auth=required":  "",
+		"regional --policies=FILE --listen=:0 --grpc=:0": "",
+		"coordinator --secret=s --listen=:0":             "",
+	} {
+		t.Run(commandLine, func(t *testing.T) {
+			err := startAndStop(t, commandLine)
+
+			if refused == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, quota.ErrInvalid)
+			assert.Regexp(t, "--auth: is not set.* connect to "+refused+", .*--auth required.*--auth none", err.Error())
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -64,6 +65,21 @@ func (c *RegionalConfig) validateServer() error {
 	return c.Gateways.validate()
 }
 
+// requireAuthChoice refuses to let other hosts change bills, unless the operator has chosen that.
+func (c *RegionalConfig) requireAuthChoice() error {
+	if c.Auth != "" || c.Policies != "" {
+		return nil
+	}
+
+	exposed := member.BeyondLoopback(member.Address{Flag: "--listen", Value: c.Listen}, member.Address{Flag: "--grpc", Value: c.GRPC})
+	if len(exposed) == 0 {
+		return nil
+	}
+	return fmt.Errorf("--auth: is not set, and other hosts can connect to %s, where they could charge and refund any customer. "+
+		"Give each caller a token and set --auth required, or listen on 127.0.0.1. "+
+		"If only your own callers can reach this node, set --auth none", strings.Join(exposed, " and "))
+}
+
 // Run serves until ctx ends.
 func (c *RegionalConfig) Run(ctx context.Context) error {
 	if err := c.validateServer(); err != nil {
@@ -73,6 +89,9 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	loaded, err := assembly.Load(ctx, c.Config, member.Address{Flag: "--grpc", Value: c.GRPC})
 	if err != nil {
 		return err
+	}
+	if err := c.requireAuthChoice(); err != nil {
+		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	c.Region = loaded.Region()
 

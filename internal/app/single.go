@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -31,8 +32,8 @@ import (
 
 // SingleConfig is weir serve: a node and a coordinator in one process.
 type SingleConfig struct {
-	// Out receives the first admin token.
-	Out io.Writer
+	// Terminal receives the first admin token. It is nil if the output goes elsewhere, such as to a log.
+	Terminal io.Writer
 
 	node        RegionalConfig
 	coordinator CoordinatorConfig
@@ -66,7 +67,7 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	c.coordinator.tokens.register(f)
 	f.StringVar(&c.coordinator.Listen, "coordinator-listen", ":8080", "address of the coordinator's HTTP listener, for the console and the CLI")
 	f.StringVar(&c.coordinator.Gossip, "coordinator-gossip", ":7946", "address of the coordinator's gossip listener, TCP and UDP")
-	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines")
+	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines, and needs --auth")
 }
 
 // connect completes the addresses, gives the coordinator the settings that both parts share, and points the node at it.
@@ -97,7 +98,7 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 	coordinatorURL = p.Scheme() + OnThisHost(coordinator.Listen)
 	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
 	node.Join = append([]string{OnThisHost(coordinator.Gossip)}, node.Join...)
-	return coordinatorURL, errors.Join(c.makeSiblings(p, coordinatorURL), node.Validate(), node.validateServer(), coordinator.validate())
+	return coordinatorURL, errors.Join(c.makeSiblings(p, coordinatorURL), node.Validate(), node.validateServer(), node.requireAuthChoice(), coordinator.validate())
 }
 
 // makeSiblings lets the node and the coordinator call each other under any name.
@@ -240,7 +241,7 @@ func (c *SingleConfig) prepare(ctx context.Context) error {
 	}
 
 	if !c.coordinator.tokens.hasAdmin() {
-		if err := c.printFirstToken(ctx, control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store); err != nil {
+		if err := c.offerAdminToken(ctx, control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store); err != nil {
 			return err
 		}
 	}
@@ -251,20 +252,28 @@ func (c *SingleConfig) prepare(ctx context.Context) error {
 	return nil
 }
 
-// printFirstToken creates and prints an admin token if there is no token yet.
-func (c *SingleConfig) printFirstToken(ctx context.Context, store *policystore.Store) error {
-	if tokens, err := store.Tokens(ctx); err != nil || len(tokens) > 0 {
+const bootstrapCommand = "weir token bootstrap NAME --postgres URL"
+
+// offerAdminToken shows a new database's first token on the terminal. In any other case without an admin, it logs how to create one.
+func (c *SingleConfig) offerAdminToken(ctx context.Context, store *policystore.Store) error {
+	tokens, err := store.Tokens(ctx)
+	if err != nil || slices.ContainsFunc(tokens, policystore.Token.IsAdmin) {
 		return err
 	}
+	if c.Terminal == nil || len(tokens) > 0 {
+		slog.WarnContext(ctx, "there is no admin token for the CLI and the console; create one with "+bootstrapCommand)
+		return nil
+	}
+
 	secret, err := store.BootstrapToken(ctx, "weir serve", policystore.Token{Name: "admin", Role: policystore.Admin})
 	if errors.Is(err, quota.ErrConflict) { // another process has printed one
 		return nil
 	} else if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.Out, "This admin token is shown only once. Save it, for the CLI and the console:\n\n  export WEIR_TOKEN=%s\n\n", secret)
+	_, err = fmt.Fprintf(c.Terminal, "This admin token is shown only once. Save it, for the CLI and the console:\n\n  export WEIR_TOKEN=%s\n\n", secret)
 	if err != nil {
-		return fmt.Errorf("cannot print the first admin token: %w; create another with weir token bootstrap NAME --postgres URL", err)
+		return fmt.Errorf("cannot print the first admin token: %w; create another with %s", err, bootstrapCommand)
 	}
 	return nil
 }

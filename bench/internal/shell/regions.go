@@ -92,7 +92,7 @@ func (s *session) configure(weir, mode string) {
 		s.Env = append(s.Env, "WEIR_AUTH=required", "WEIR_SECRET_FILE="+file("secret"),
 			"WEIR_TLS_CERT="+file("weir.pem"), "WEIR_TLS_KEY="+file("weir.pem"), "WEIR_TLS_CLIENT_AUTH=optional")
 	} else {
-		s.Env = append(s.Env, "WEIR_SECRET="+strings.TrimSpace(s.Read(file("secret"))))
+		s.Env = append(s.Env, "WEIR_AUTH=none", "WEIR_SECRET="+strings.TrimSpace(s.Read(file("secret"))))
 	}
 }
 

@@ -96,6 +96,7 @@ func (c *Config) Run(ctx context.Context) error {
 		node.Config = assembly.Config{Region: region, Coordinators: []string{"http://" + address(0)}, ReportInterval: devInterval}
 		node.Name, node.Listen, node.Gossip, node.Join = "n1", listener(i+1), gossip(i+1), []string{gossip(0)}
 		node.Insecure = true // for --bind; a trial has no credentials
+		node.Auth = "none"
 		node.Advertise = "http://" + address(i+1)
 		node.Redis, node.StoreDeadline, node.InProcess = []string{redis.Addr()}, cmp.Or(c.StoreDeadline, devStoreDeadline), true
 		r := &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, node.Advertise)}

@@ -66,7 +66,8 @@ func (c *Settings) Register(f *pflag.FlagSet, listen, gossip string) {
 	f.BoolVar(&c.Insecure, "insecure", false, "start without a cluster secret on addresses beyond loopback; anybody who reaches them can read customers and change usage")
 	c.TLS.Register(f)
 	f.StringVar(&c.ClientAuth, "tls-client-auth", "none", "none, optional or required: verify client certificates against --tls-ca; a verified client has role caller")
-	f.StringVar(&c.Auth, "auth", "none", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret on loopback too")
+	f.StringVar(&c.Auth, "auth", "", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret on loopback too "+
+		"(default: none, but a node that has a coordinator must set it to listen beyond loopback)")
 }
 
 // AuthRequired reports whether callers need a token or a client certificate.

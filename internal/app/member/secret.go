@@ -11,6 +11,17 @@ import (
 // Address is where a flag makes a process listen.
 type Address struct{ Flag, Value string }
 
+// BeyondLoopback returns the flags of the addresses that other hosts can reach.
+func BeyondLoopback(addresses ...Address) (flags []string) {
+	for _, a := range addresses {
+		// The listener reports an address that does not resolve.
+		if resolved, err := net.ResolveTCPAddr("tcp", a.Value); err == nil && !resolved.IP.IsLoopback() {
+			flags = append(flags, a.Flag)
+		}
+	}
+	return flags
+}
+
 // RequireSecret refuses a member of a cluster that other hosts can reach, unless it has a secret or Insecure is set.
 // further has the addresses of any listeners besides Listen and Gossip.
 func (c *Settings) RequireSecret(p Protection, further ...Address) error {
@@ -18,13 +29,7 @@ func (c *Settings) RequireSecret(p Protection, further ...Address) error {
 		return nil
 	}
 
-	var exposed []string
-	for _, a := range append([]Address{{"--listen", c.Listen}, {"--gossip", c.Gossip}}, further...) {
-		// The listener reports an address that does not resolve.
-		if resolved, err := net.ResolveTCPAddr("tcp", a.Value); err == nil && !resolved.IP.IsLoopback() {
-			exposed = append(exposed, a.Flag)
-		}
-	}
+	exposed := BeyondLoopback(append([]Address{{"--listen", c.Listen}, {"--gossip", c.Gossip}}, further...)...)
 	if len(exposed) == 0 {
 		return nil
 	}
@@ -36,6 +41,7 @@ func (c *Settings) RequireSecret(p Protection, further ...Address) error {
 
 // AllowsAnonymousBootstrap reports whether anybody who reaches a coordinator's listener may create the first token.
 // Beyond loopback that takes the cluster secret, unless the operator runs without one.
+// In weir serve it always does, since a service can run for long before it gets a token.
 func (c *Settings) AllowsAnonymousBootstrap(p Protection, listener net.Addr) bool {
-	return !c.AuthRequired() && (!isExposed(listener) || p.Secrets.Primary() == "")
+	return !c.AuthRequired() && c.Sibling == nil && (!isExposed(listener) || p.Secrets.Primary() == "")
 }

@@ -147,10 +147,9 @@ func restoreFile(t *testing.T, first, next string) {
 func secretFile(t *testing.T, first, next string) {
 	c := newCluster(t)
 	machine := c.serve(t, first)
-	log, err := machine.Log()
+	token, err := harness.AdminToken(t.Context(), first, c.Database)
 	require.NoError(t, err)
-	_, printed, _ := strings.Cut(log, "export WEIR_TOKEN=")
-	c.Token, _, _ = strings.Cut(printed, "\n")
+	c.Token = token
 	c.applyQuotas(t, machine)
 	machine.Stop()
 	secret, err := os.ReadFile(c.snapshot("serve") + ".secret")

@@ -1,6 +1,8 @@
 package harness
 
 import (
+	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"os/exec"
@@ -15,6 +17,11 @@ func Run(cmd *exec.Cmd, stdout io.Writer) error {
 		return fmt.Errorf("%s: %w: %s", cmd, err, &stderr)
 	}
 	return nil
+}
+
+// AdminToken creates one in a database, as the operator of a weir serve without a terminal does.
+func AdminToken(ctx context.Context, weir, database string) (string, error) {
+	return Output(exec.CommandContext(ctx, weir, "token", "bootstrap", "owner-"+strings.ToLower(rand.Text()), "--postgres", database)) //nolint:gosec // the program under test
 }
 
 // Output is Run that returns the standard output, without surrounding space.

@@ -45,7 +45,7 @@ func openCompany(t *testing.T) *company {
 	c := &company{t: t, node: testenv.Address(t), coordinator: testenv.Address(t)}
 	ca := testenv.NewCA(t)
 	c.startWeir(ca)
-	for _, file := range guide.PolicyFiles(t, root+"docs/guides") {
+	for _, file := range guide.ExemptAllPlans(guide.PolicyFiles(t, root+"docs/guides")) {
 		c.pipe(file.Text, "policy apply -f -")
 	}
 
@@ -72,9 +72,9 @@ func (c *company) startWeir(ca *testenv.CA) {
 	require.NoError(t, err)
 	require.NoError(t, serve.AwaitURL(t.Context(), "https://"+c.coordinator+"/readyz"))
 
-	log, err := serve.Log()
+	token, err := harness.AdminToken(t.Context(), c.binary, c.database)
 	require.NoError(t, err)
-	c.env = []string{"WEIR_SERVER=https://" + c.coordinator, "WEIR_TLS_CA=" + ca.File, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+	c.env = []string{"WEIR_SERVER=https://" + c.coordinator, "WEIR_TLS_CA=" + ca.File, "WEIR_TOKEN=" + token}
 	c.env = append(c.env, "ZONEINFO="+c.zones)
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -67,7 +68,7 @@ func addDocker(machines ...*machine) {
 func secondRegionGuide(t *testing.T) guide.Page {
 	t.Helper()
 	return guide.Read(t, "../../../docs/regions.md").Section(t, "Add a second region").Replace(
-		"\\\n", "", "https://", "http://", "--auth required", "",
+		"\\\n", "", "https://", "http://", "--auth required", "--auth none",
 		"--tls-cert weir.pem --tls-key weir.key --tls-ca ca.pem", "")
 }
 
@@ -88,10 +89,12 @@ func startFirstRegion(m1, m2 *machine, page guide.Page) {
 	require.NoError(t, err)
 	m1.start(m1.command(page.Replace("postgres://weir@localhost/weir", "'"+postgres.URL+"'"), "serve"))
 
-	token := regexp.MustCompile(`WEIR_TOKEN=(\w+)`).FindStringSubmatch(m1.awaitLog("WEIR_TOKEN=", "coordinator is up"))[1]
+	m1.awaitLog("coordinator is up")
 	coordinator := "http://" + m1.Address(8080)
 	require.NoError(t, m1.weir.AwaitURL(t.Context(), coordinator+"/readyz"))
-	out, err := m1.cli("policy", "apply", "-f", "policies.yaml", "--server", coordinator, "--token", token)
+	token, err := m1.cli("token", "bootstrap", "owner", "--server", coordinator, "--secret-file", "secret")
+	require.NoError(t, err, token)
+	out, err := m1.cli("policy", "apply", "-f", "policies.yaml", "--server", coordinator, "--token", strings.TrimSpace(token))
 	require.NoError(t, err, out)
 }
 
