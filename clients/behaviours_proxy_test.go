@@ -23,7 +23,7 @@ import (
 // The proxy has no stages, and cannot tell a successful login from another request.
 func TestInteropBehavioursThroughTheProxy(t *testing.T) {
 	t.Parallel()
-	weir := filepath.Join(guide.BuildPatient(t), "weir")
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
 	b := startBackend(t)
 	// The proxy's estimate has no unit, so the quota needs another way to ignore useUp.
 	policies := strings.Replace(visitorPolicies, "unit: calls", "except: { sender: test }", 1)

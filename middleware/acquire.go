@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/acquire"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -34,21 +35,21 @@ func (e *DeniedError) Error() string {
 }
 
 // Permit is a request whose turn has come.
-type Permit struct{ admission *admission }
+type Permit struct{ request *client.Request }
 
 // Response returns the node's answer, or nil if no node answered and the request failed open.
-func (p *Permit) Response() *weirv1.CheckResponse { return p.admission.res }
+func (p *Permit) Response() *weirv1.CheckResponse { return p.request.Response }
 
 // Release frees the request's concurrency slots, which are renewed until then. It is safe to repeat.
-func (p *Permit) Release() { p.admission.release() }
+func (p *Permit) Release() { p.request.EndWithin(nodes.CheckTime) }
 
 // Settle is the function Settle for this request.
 func (p *Permit) Settle(ctx context.Context, used Cost) error {
-	return Settle(p.admission.attach(ctx), used)
+	return Settle(p.request.Attach(ctx), used)
 }
 
 // Refund is the function Refund for this request.
-func (p *Permit) Refund(ctx context.Context) error { return Refund(p.admission.attach(ctx)) }
+func (p *Permit) Refund(ctx context.Context) error { return Refund(p.request.Attach(ctx)) }
 
 // Acquire sleeps until a request may proceed. It waits in line for buckets with a maxWait, and
 // retries after other denials. If that would take longer than maxWait or pass the deadline of ctx,
@@ -61,15 +62,13 @@ func (l *Limiter) Acquire(ctx context.Context, attributes map[string]string, cos
 	if maxWait < 0 {
 		return nil, fmt.Errorf("%w: maxWait is %s; use 0 or more", quota.ErrInvalid, maxWait)
 	}
-	a, err := l.reserve(ctx, maps.Clone(attributes), cost, maxWait)
+	r, err := l.reserve(ctx, maps.Clone(attributes), cost, maxWait)
 	if err != nil {
 		return nil, err
 	}
-	if a.res.GetHolder() != "" {
-		a.release = sync.OnceFunc(l.hold(context.WithoutCancel(ctx), a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
-	}
-	permit := &Permit{a}
-	if err := acquire.AwaitTurn(ctx, a.res); err != nil {
+
+	permit := &Permit{r}
+	if err := acquire.AwaitTurn(ctx, r.Response); err != nil {
 		go background.Run(func() {
 			permit.Release()
 			if err := permit.Refund(ctx); err != nil {
@@ -82,31 +81,33 @@ func (l *Limiter) Acquire(ctx context.Context, attributes map[string]string, cos
 }
 
 // reserve checks until the request is admitted or fails open.
-func (l *Limiter) reserve(ctx context.Context, attributes map[string]string, cost Cost, maxWait time.Duration) (*admission, error) {
-	a := &admission{node: l.config.Node, release: func() {}}
+func (l *Limiter) reserve(ctx context.Context, attributes map[string]string, cost Cost, maxWait time.Duration) (*client.Request, error) {
 	closed := l.config.Closed != nil && l.config.Closed(attributes)
+
+	var check *weirv1.CheckRequest
+	var res *weirv1.CheckResponse
 	var failure error
 	_, err := acquire.Retry(ctx, maxWait, func(maxWaitMs int64) (*weirv1.CheckResponse, error) {
-		a.check = &weirv1.CheckRequest{
+		check = &weirv1.CheckRequest{
 			Attributes: attributes, Cost: cost.Plain, Costs: maps.Clone(cost.Units),
 			MaxWaitMs: maxWaitMs, LegacyHeaders: l.config.Legacy, Holder: rand.Text(),
 		}
-		a.res, failure = l.Check(context.WithoutCancel(ctx), a.check) // only the answer says what to return
+		res, failure = l.Check(context.WithoutCancel(ctx), check) // only the answer says what to return
 		switch {
-		case invalid(failure):
+		case nodes.Invalid(failure):
 			return nil, failure
 		case failure != nil && (closed || errors.Is(failure, ErrOverloaded)):
 			return &weirv1.CheckResponse{RetryAfterMs: undecidedPause.Milliseconds()}, nil
 		}
-		return a.res, nil
+		return res, nil
 	})
 	switch {
 	case err != nil:
 		return nil, err
 	case failure != nil && closed:
 		return nil, fmt.Errorf("the rate limiter cannot decide: %w", failure)
-	case failure == nil && !a.res.GetAllowed():
-		return nil, &DeniedError{a.res}
+	case failure == nil && !res.GetAllowed():
+		return nil, &DeniedError{res}
 	}
-	return a, nil
+	return l.client.Track(context.WithoutCancel(ctx), check, res), nil
 }

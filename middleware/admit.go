@@ -11,30 +11,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/failsafe-go/failsafe-go/circuitbreaker"
-
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/client/backlog"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/stage"
 )
 
 // admission is the outcome of one request's check.
 type admission struct {
-	node  Node
-	check *weirv1.CheckRequest
-	// res is nil if no node answered.
-	res *weirv1.CheckResponse
+	// Request must be ended. It has no check if the request was refused before one.
+	*client.Request
 	// refusal is nil if the request may pass.
 	refusal *headers.Problem
-	// release frees the request's concurrency slots. Call it when the request ends.
-	release func()
-	// freed is closed when the release has ended. It is nil unless an incoming request has slots.
-	freed <-chan struct{}
-	// corrected is set by a successful Settle or Refund.
-	corrected atomic.Bool
-	// outgoing says that RoundTripper made the check, so a Connect call in the context goes to an outside API.
-	outgoing bool
 
 	stage Stage
 	// address is the request's earlier check of StageAddress, if it had one.
@@ -44,48 +34,45 @@ type admission struct {
 }
 
 func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
-	a := &admission{node: l.config.Node, release: func() {}}
+	a := &admission{}
 	if l.misconfigured != nil {
+		a.Request = l.client.Track(ctx, nil, nil)
 		a.refusal = new(headers.Unavailable("The rate limiter is misconfigured."))
 		return a
 	}
 
-	var err error
 	a.stage, a.address = l.stageOf(ctx)
-	a.check, err = l.describe(ctx, r, a.stage)
+	check, err := l.describe(ctx, r, a.stage)
 	if err != nil {
 		unmeasured(ctx)
+		a.Request = l.client.Track(ctx, nil, nil)
 		a.refusal = new(headers.Invalid(err.Error()))
 		return a
 	}
-	// A client that hangs up must not cancel the check: only the answer says whether it took a slot.
-	// Nor may its deadline apply, since a short one earns overdrafts.
-	ctx = context.WithoutCancel(ctx)
+
 	began := time.Now()
-	err = l.decide(ctx, a)
-	if !a.res.GetAllowed() || time.Since(began) > slow {
+	a.Request, err = l.client.Admit(ctx, check)
+	if !a.Response.GetAllowed() || time.Since(began) > slow {
 		unmeasured(ctx)
 	}
-	switch {
-	case invalid(err):
-		l.log.Warn(ctx, "the rate limiter refused a check as invalid", "error", err)
-		a.refusal = new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
-	case errors.Is(err, errRefused):
-		a.refusal = new(headers.Unavailable("Too many requests from this client are waiting."))
-	case err != nil:
-		if !errors.Is(err, ErrOverloaded) && !errors.Is(err, circuitbreaker.ErrOpen) {
-			// The check may have taken a slot. The response must not wait for a hung node a second time.
-			a.release = func() { go background.Run(func() { l.release(ctx, a.check) }) }
-		}
-		if l.config.Closed != nil && l.config.Closed(a.check.GetAttributes()) {
-			a.refusal = new(headers.Unavailable("The rate limiter cannot decide now."))
-		}
-	case a.res != nil && !a.res.GetAllowed():
-		a.refusal = new(headers.Limited(a.res))
-	case a.res.GetHolder() != "":
-		a.release, a.freed = l.waitBriefly(l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
-	}
+	a.refusal = l.refusalOf(ctx, a.Request, err)
 	return a
+}
+
+// refusalOf returns the answer to a request that may not pass, or else nil.
+func (l *Limiter) refusalOf(ctx context.Context, r *client.Request, failure error) *headers.Problem {
+	switch {
+	case nodes.Invalid(failure):
+		l.log.Warn(ctx, "the rate limiter refused a check as invalid", "error", failure)
+		return new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
+	case errors.Is(failure, backlog.ErrRefused):
+		return new(headers.Unavailable("Too many requests from this client are waiting."))
+	case failure != nil && l.config.Closed != nil && l.config.Closed(r.Check.GetAttributes()):
+		return new(headers.Unavailable("The rate limiter cannot decide now."))
+	case r.Response != nil && !r.Response.GetAllowed():
+		return new(headers.Limited(r.Response))
+	}
+	return nil
 }
 
 // describe builds the check for a request.

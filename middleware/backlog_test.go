@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -75,22 +76,43 @@ func offer[T comparable](n int, interval time.Duration, call func(i int) T) (res
 }
 
 func TestAFloodNeitherPassesNorHoldsUpOthers(t *testing.T) {
-	for name, c := range map[string]struct{ keys, othersAddress int }{"one key behind a proxy": {1, 0}, "invented keys": {6000, 1}} {
-		simtime.Test(t, func(t *testing.T) {
-			l := busyLimiter(t)
-			var others sync.WaitGroup
-			others.Go(func() {
-				statuses, slowest := offer(100, 5*time.Millisecond, func(i int) int { return get(l.HTTP(ok), "/", sentBy(c.othersAddress, -1-i)).Code })
-				assert.Equal(t, map[int]int{204: 100}, statuses, name)
-				assert.Less(t, slowest, 270*time.Millisecond, "%s: others wait only for the checks in flight", name)
+	const many = 30_000
+	for name, c := range map[string]struct {
+		requests, addresses, keys, othersAddress int
+		interval                                 time.Duration
+		refused                                  bool
+	}{
+		"one key behind a proxy":             {requests: 10_000, addresses: 1, keys: 1},
+		"invented keys":                      {requests: 10_000, addresses: 1, keys: many, othersAddress: many},
+		"more than may wait":                 {requests: 16_000, addresses: 1, keys: 1, refused: true},
+		"invented keys, from many addresses": {requests: 6000, addresses: 30, keys: many, othersAddress: many, interval: 120 * time.Microsecond, refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				l := busyLimiter(t)
+				var others sync.WaitGroup
+				others.Go(func() {
+					statuses, slowest := offer(10, 50*time.Millisecond, func(i int) int { return get(l.HTTP(ok), "/", sentBy(c.othersAddress, -1-i)).Code })
+					assert.Equal(t, map[int]int{204: 10}, statuses)
+					assert.Less(t, slowest, time.Duration(260+c.addresses)*time.Millisecond, "others wait only for the checks in flight, and their turn")
+				})
+
+				statuses, _ := offer(c.requests, c.interval, func(i int) int { return get(l.HTTP(ok), "/limited", sentBy(i%c.addresses, i%c.keys)).Code })
+				others.Wait()
+				assert.Equal(t, 30, statuses[204])
+				assert.Equal(t, c.refused, statuses[503] > 0)
+				assert.Equal(t, middleware.Stats{Refused: int64(statuses[503])}, l.Stats())
 			})
-			statuses, _ := offer(6000, 50*time.Microsecond, func(i int) int { return get(l.HTTP(ok), "/limited", sentBy(0, i%c.keys)).Code })
-			others.Wait()
-			assert.Equal(t, 30, statuses[204], name)
-			assert.InDelta(t, 6000+60-300-256-5000, statuses[503], 5, "%s: all that is not answered, in flight or waiting after 300 ms", name)
-			assert.Equal(t, middleware.Stats{Refused: int64(statuses[503])}, l.Stats(), name)
 		})
 	}
+}
+
+func TestOneKeyFromManyAddressesDoesNotPass(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l := busyLimiter(t)
+		statuses, _ := offer(10_000, 0, func(i int) int { return get(l.HTTP(ok), "/limited", sentBy(i, 0)).Code })
+		assert.Equal(t, map[int]int{204: 30, 429: 9970}, statuses)
+	})
 }
 
 func TestAFloodOfGRPCCallsDoesNotPass(t *testing.T) {
@@ -106,10 +128,24 @@ func TestAFloodOfGRPCCallsDoesNotPass(t *testing.T) {
 	})
 }
 
-func TestAnHonestBurstIsNeverRefused(t *testing.T) {
+func TestAnHonestBurstIsCheckedWhole(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		l := busyLimiter(t)
-		logged := logOf(func() { assert.Equal(t, 256+5000+7, burst(l, 256+5000+7)) })
+		assert.Equal(t, 10_000, burst(l, 10_000))
+		assert.Zero(t, l.Stats())
+	})
+}
+
+func TestACrowdThatOverfillsTheBacklogPassesAtOnce(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l := busyLimiter(t)
+		logged := logOf(func() {
+			atOnce, _ := offer(256+5000+7, 0, func(i int) bool {
+				began := time.Now()
+				return get(l.HTTP(ok), "/", sentBy(i%50, i)).Code == 204 && time.Since(began) == 0
+			})
+			assert.Equal(t, 7, atOnce[true])
+		})
 		assert.Equal(t, 1, strings.Count(logged, "too many checks are waiting"))
 		assert.Equal(t, middleware.Stats{Shed: 7}, l.Stats(), "all that fit into the backlog are checked")
 	})
@@ -118,10 +154,10 @@ func TestAnHonestBurstIsNeverRefused(t *testing.T) {
 func TestThreeTimesTheCapacity(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		l := busyLimiter(t)
-		statuses, slowest := offer(3000, time.Second/3000, func(i int) int { return get(l.HTTP(ok), "/", sentBy(i, i)).Code })
-		assert.Equal(t, map[int]int{204: 3000}, statuses)
-		assert.LessOrEqual(t, slowest, (400+256)*time.Millisecond)
-		assert.InDelta(t, 3000-1000-400-256, l.Stats().Shed, 5, "the node decides at its full rate")
+		statuses, slowest := offer(12_000, time.Second/3000, func(i int) int { return get(l.HTTP(ok), "/", sentBy(i, i)).Code })
+		assert.Equal(t, map[int]int{204: 12_000}, statuses)
+		assert.LessOrEqual(t, slowest, (2000+256+100)*time.Millisecond)
+		assert.Less(t, l.Stats().Shed, int64(12_000-4000-1500), "the node decides at its full rate")
 
 		errs, slowest := offer(3000, time.Second/3000, func(int) error {
 			_, err := l.Check(t.Context(), &weirv1.CheckRequest{})
@@ -178,7 +214,7 @@ func TestAHungNodeCostsABacklogOneTimeout(t *testing.T) {
 		l := middleware.New(middleware.Config{Node: n})
 		statuses, slowest := offer(1000, 100*time.Microsecond, func(int) int { return get(l.HTTP(ok), "/").Code })
 		assert.Equal(t, map[int]int{204: 1000}, statuses)
-		assert.Equal(t, 400*time.Millisecond, slowest)
+		assert.Equal(t, 2*time.Second, slowest)
 		assert.Equal(t, middleware.Stats{Failed: 1000}, l.Stats())
 
 		time.Sleep(time.Second)
@@ -187,6 +223,68 @@ func TestAHungNodeCostsABacklogOneTimeout(t *testing.T) {
 		_, slowest = offer(256, 0, func(int) int { return get(l.HTTP(ok), "/").Code })
 		assert.Equal(t, time.Millisecond, slowest, "every place is free again")
 	})
+}
+
+func TestAStallIsNoOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		stall, timeout time.Duration
+		passed         int
+	}{
+		"within the default":   {stall: 1900 * time.Millisecond},
+		"within a longer one":  {stall: 4 * time.Second, timeout: 5 * time.Second},
+		"beyond a shorter one": {stall: 800 * time.Millisecond, timeout: 500 * time.Millisecond, passed: 1000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				l := middleware.New(middleware.Config{Node: stalledNode{nodeWith(t, nobody), t, time.Now().Add(c.stall)}, CheckTimeout: c.timeout})
+				statuses, _ := offer(1000, 0, func(i int) int { return get(l.HTTP(ok), "/", sentBy(i, i)).Code })
+				assert.Equal(t, c.passed, statuses[204])
+				require.NoError(t, l.Flush(t.Context()))
+			})
+		})
+	}
+}
+
+// stalledNode answers nothing before a time.
+type stalledNode struct {
+	middleware.Node
+	t     *testing.T
+	until time.Time
+}
+
+func (n stalledNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	told, _ := ctx.Deadline()
+	assert.Equal(n.t, 400*time.Millisecond, time.Until(told))
+
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(time.Until(n.until)):
+		return n.Node.Check(ctx, r)
+	}
+}
+
+func TestQuickFailuresReleaseNoOtherCheck(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := &resetNode{Node: busyNode{nodeWith(t, nobody), make(chan struct{}, 1)}}
+		l := middleware.New(middleware.Config{Node: n})
+		assert.Equal(t, 20, burst(l, 2000))
+		require.NoError(t, l.Flush(t.Context()))
+	})
+}
+
+// resetNode loses twenty checks together, as when one of several nodes is killed.
+type resetNode struct {
+	middleware.Node
+	checks atomic.Int64
+}
+
+func (n *resetNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if n.checks.Add(1) <= 20 {
+		time.Sleep(500 * time.Microsecond)
+		return nil, io.ErrUnexpectedEOF
+	}
+	return n.Node.Check(ctx, r)
 }
 
 func TestNoBurstPassesBesideATrialCheck(t *testing.T) {
@@ -220,9 +318,9 @@ func (n *troubledNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weir
 	return &weirv1.CheckResponse{}, nil
 }
 
-func (n *troubledNode) Release(ctx context.Context, _ *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
+func (n *troubledNode) Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
 	n.releases.Add(1)
-	return nil, hang(ctx)
+	return &weirv1.ReleaseResponse{}, nil
 }
 
 func hang(ctx context.Context) error {
@@ -242,7 +340,7 @@ func TestASlowCheckCostsOneTimeoutAndNothingLater(t *testing.T) {
 		began := time.Now()
 		l := middleware.New(middleware.Config{Node: n})
 		assert.Equal(t, 1, burst(l, 1))
-		assert.Equal(t, 400*time.Millisecond, time.Since(began))
+		assert.Equal(t, 2*time.Second, time.Since(began))
 		n.fault = nil
 		assert.Zero(t, burst(l, 256))
 		time.Sleep(5 * time.Second)

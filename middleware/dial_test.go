@@ -94,6 +94,33 @@ func TestFailover(t *testing.T) {
 	}
 }
 
+func TestAHungNodeDoesNotStallTheOthers(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		f := &fleet{faults: map[string]string{"a": "hangs"}, checks: map[string]int{}}
+		_, service := weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
+		f.service = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(5 * time.Millisecond)
+			service.ServeHTTP(w, r)
+		})
+		client, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{"a", "b"}, HTTPClient: &http.Client{Transport: f}})
+		require.NoError(t, err)
+		l := middleware.New(middleware.Config{Node: client})
+
+		// The rate doubles after the hung node has been silent for 400 ms.
+		for _, interval := range []time.Duration{500 * time.Microsecond, 250 * time.Microsecond} {
+			go offer(1000, interval, func(int) bool {
+				began := time.Now()
+				return get(l.HTTP(ok), "/").Code == 204 || assert.Equal(t, 5*time.Millisecond, time.Since(began))
+			})
+			time.Sleep(500 * time.Millisecond)
+		}
+
+		time.Sleep(time.Minute)
+		assert.InDelta(t, 10, l.Stats().Failed, 2, "it gets no more checks than the other node has in flight")
+		assert.Zero(t, l.Stats().Shed+l.Stats().Lost)
+	})
+}
+
 func TestAProxysErrorDoesNotChargeACheckTwice(t *testing.T) {
 	for name, id := range map[string]string{"without a request id": "", "with a request id": "first"} {
 		t.Run(name, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	r := asRequest(ctx, info.FullMethod)
 	a := l.admit(ctx, r)
-	defer a.release()
+	defer a.End()
 	defer a.setMetadata(ctx)
 	if err := a.answerGRPC(ctx); err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	r := asRequest(s.Context(), info.FullMethod)
 	a := l.admit(s.Context(), r)
-	defer a.release()
+	defer a.End()
 	defer a.setMetadata(s.Context())
 	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (l *Limiter) callContext(ctx context.Context, a *admission) context.Context
 		ctx = context.WithValue(ctx, addressKey{}, a)
 	}
 	if l.config.Corrections {
-		return a.attach(ctx)
+		return a.Attach(ctx)
 	}
 	return ctx
 }
@@ -93,9 +93,9 @@ func (a *admission) setMetadata(ctx context.Context) {
 		return
 	}
 
-	fields := a.res.GetHeaders()
+	fields := a.Response.GetHeaders()
 	if a.address != nil && a.address.metadataPending.Swap(false) {
-		fields = mergeStages(a.res, a.address.res)
+		fields = mergeStages(a.Response, a.address.Response)
 	}
 	for _, h := range fields {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(h.GetName(), h.GetValue())) // fails only after the first message
@@ -120,8 +120,8 @@ func (a *admission) answerGRPC(ctx context.Context) error {
 	}
 	pushback := "-1" // do not retry
 	// A client's retry policy would sleep until a block ends, or until a plan renews.
-	if p.RetryAfterSeconds > 0 && a.res.GetBlocked() == nil && p.Status == http.StatusTooManyRequests {
-		pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
+	if p.RetryAfterSeconds > 0 && a.Response.GetBlocked() == nil && p.Status == http.StatusTooManyRequests {
+		pushback = strconv.FormatInt(a.Response.GetRetryAfterMs(), 10)
 	}
 	for _, detail := range errorDetails(p) {
 		if detailed, err := s.WithDetails(protoadapt.MessageV1Of(detail)); err == nil {

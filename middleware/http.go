@@ -33,7 +33,7 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 		ctx := r.Context()
 		r = l.config.withoutUncounted(r)
 		a := l.admit(ctx, r)
-		defer a.release()
+		defer a.End()
 		l.watchHTTP(ctx, w.Header(), a)
 		a.setHeaders(w.Header())
 		if a.refusal != nil {
@@ -46,11 +46,11 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			r = r.WithContext(ctx)
 		}
 		if l.config.Corrections {
-			r = r.WithContext(a.attach(ctx))
+			r = r.WithContext(a.Attach(ctx))
 		}
 
-		if a.freed != nil && !l.config.WrapWriter && mayAssert(next, w) {
-			returned := l.lateSlots.addHandler(callerOf(a.check), a.freed)
+		if a.HasSlots() && !l.config.WrapWriter && mayAssert(next, w) {
+			returned := a.MayOutlastResponse()
 			defer returned()
 		}
 
@@ -65,10 +65,10 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 
 // setHeaders adds the headers of the request's checks to its response.
 func (a *admission) setHeaders(response http.Header) {
-	fields := a.res.GetHeaders()
+	fields := a.Response.GetHeaders()
 	if a.address != nil {
-		fields = mergeStages(a.res, a.address.res)
-		for _, h := range a.address.res.GetHeaders() {
+		fields = mergeStages(a.Response, a.address.Response)
+		for _, h := range a.address.Response.GetHeaders() {
 			response.Del(h.GetName())
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
 )
 
@@ -37,25 +38,23 @@ func DialManager(c DialConfig) (*Manager, error) {
 	if len(c.URLs) == 0 {
 		return nil, errors.New("DialConfig.URLs is empty; list at least one coordinator, for example http://weir:8080")
 	}
-	p, err := c.newPool()
+
+	p, err := nodes.DialServers(nodes.DialConfig(c), &http.Client{Timeout: managerTimeout, Transport: &http.Transport{
+		DialContext: (&net.Dialer{Timeout: managerConnectTimeout}).DialContext, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS,
+	}})
 	if err != nil {
 		return nil, err
 	}
-	if c.HTTPClient == nil {
-		c.HTTPClient = &http.Client{Timeout: managerTimeout, Transport: &http.Transport{
-			DialContext: (&net.Dialer{Timeout: managerConnectTimeout}).DialContext, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS,
-		}}
-	}
-	p.checks, p.others = c.clients()
+
 	return &Manager{
 		// In JSON, an older coordinator refuses a field that it does not know, such as a cap, instead of dropping it.
-		app:       appv1connect.NewAppServiceClient(p, placeholderURL, connect.WithProtoJSON()),
-		customers: weirv1connect.NewCustomerServiceClient(p, placeholderURL, connect.WithProtoJSON()),
-		policies:  weirv1connect.NewPolicyServiceClient(p, placeholderURL, connect.WithProtoJSON()),
+		app:       appv1connect.NewAppServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
+		customers: weirv1connect.NewCustomerServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
+		policies:  weirv1connect.NewPolicyServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
 
-		blocks: weirv1connect.NewBlockServiceClient(p, placeholderURL),
-		usage:  weirv1connect.NewUsageServiceClient(p, placeholderURL),
-		grants: weirv1connect.NewGrantServiceClient(p, placeholderURL),
+		blocks: weirv1connect.NewBlockServiceClient(p, nodes.PlaceholderURL),
+		usage:  weirv1connect.NewUsageServiceClient(p, nodes.PlaceholderURL),
+		grants: weirv1connect.NewGrantServiceClient(p, nodes.PlaceholderURL),
 	}, nil
 }
 

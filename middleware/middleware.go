@@ -2,29 +2,28 @@
 // for Connect), or Unary and Stream for grpc-go. See docs/guides/go-services.md.
 //
 // Put a store of idempotency keys before it, so that a replay costs the client nothing.
+//
+// This package is the part that knows HTTP and gRPC. A request passes admit.go, which describes it as a check,
+// and then http.go or grpc.go, which run the handler. Package internal/client takes it from its check to its end.
 package middleware
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-	"github.com/failsafe-go/failsafe-go/circuitbreaker"
-
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/base/lazytimer"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/client/backlog"
+	"github.com/weirhq/weir/internal/client/finishes"
+	"github.com/weirhq/weir/internal/client/nodes"
 )
-
-// directWait is the part of its timeout that a call of Check may spend in the backlog. The rest covers a borrow.
-const directWait = timeout / 4
 
 // Node decides checks. Dial, DialNodes, DialStream and embedded.New return one.
 // Theirs also have the methods Renew, Settle and Refund, which the Limiter uses where they exist.
@@ -46,6 +45,9 @@ type Config struct {
 	Proxies headers.Proxies
 	// Closed selects the requests to refuse when no node answers, such as logins. The others pass.
 	Closed func(attributes map[string]string) bool
+	// CheckTimeout is how long an incoming request waits for the answer to its check. The default is 2 s.
+	// The node is told to answer within 400 ms, so a longer wait only lets a busy process or node catch up.
+	CheckTimeout time.Duration
 	// Legacy adds RateLimit-Limit, -Remaining and -Reset to the headers.
 	Legacy bool
 
@@ -95,17 +97,12 @@ type Limiter struct {
 	// misconfigured is the result of Config.Validate.
 	misconfigured error
 
-	breaker breaker
-	backlog backlog
-	log     throttle.Log
+	client *client.Client
+	log    throttle.Log
 
-	lateSlots   lateSlots
-	lateRefunds lateRefunds
 	// routerAnswersLate is set once a status was sent after its handler had returned.
 	routerAnswersLate atomic.Bool
-
-	shed, failed, refused atomic.Int64
-	mountedTwice          sync.Once
+	mountedTwice      sync.Once
 }
 
 // New returns a limiter. If Config.Validate fails, New logs the cause, and the limiter refuses
@@ -115,121 +112,50 @@ func New(c Config) *Limiter {
 	if err != nil {
 		slog.Error("the rate limiter is misconfigured, and refuses all requests", "error", err)
 	}
-	return &Limiter{config: c, misconfigured: err, backlog: backlog{waiting: newTurns()}}
+
+	timeout := cmp.Or(c.CheckTimeout, client.DefaultTimeout)
+	return &Limiter{config: c, misconfigured: err, client: client.New(c.Node, finisherOf(c.Node), timeout)}
 }
 
-// Stats counts the checks that got no decision.
+// finisherOf goes by the node's type. A program's wrapper would inherit a method, and its own Release would be skipped.
+func finisherOf(node Node) finishes.Finisher {
+	switch node := node.(type) {
+	case *nodes.Client:
+		return node.Finish
+	case *Stream:
+		return node.finish
+	}
+	return nil
+}
+
+// Stats counts the checks that got no decision, and the ends of requests that no node took.
 // The requests of shed and failed checks passed uncounted, unless Config.Closed selected them.
 type Stats struct {
 	// Shed checks were not sent because too many were waiting, or were refused by an overloaded node.
 	Shed int64
 	// Failed checks ended in a timeout or another error, or met the open circuit breaker.
 	Failed int64
-	// Refused requests got 503, because the backlog was full and their caller had just been denied.
+	// Refused requests got 503, because their caller had filled the backlog.
 	Refused int64
+	// Lost releases, settlements and refunds were invalid, found their queue full, or reached no node for 5 minutes.
+	Lost int64
 }
 
 // Stats returns the counts since New, for the service's own metrics.
-func (l *Limiter) Stats() Stats {
-	return Stats{Shed: l.shed.Load(), Failed: l.failed.Load(), Refused: l.refused.Load()}
-}
+func (l *Limiter) Stats() Stats { return Stats(l.client.Stats()) }
+
+// Flush waits until a node has taken the releases, settlements and refunds that are being sent again.
+// Call it after the last request, with a deadline: those that remain are lost when the process ends.
+func (l *Limiter) Flush(ctx context.Context) error { return l.client.Flush(ctx) }
 
 // ErrOverloaded says that a node is asked more than it answers.
-var ErrOverloaded = errors.New("the rate limiter is overloaded")
+var ErrOverloaded = backlog.ErrOverloaded
 
 // Check asks the node, and takes at most 400 ms. It fails with ErrOverloaded after 100 ms of waiting
-// behind other checks, and at once for a moment after five in a row had no answer.
+// behind other checks, and at once while no node has answered for Config.CheckTimeout.
 //
 // The deadline of ctx applies, and a short one lets a bucket overdraw. If a client can set it,
 // as with grpc-timeout, pass context.WithoutCancel(ctx). The handlers and interceptors do so.
 func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	deadline := time.Now().Add(timeout)
-	waiting, cancel := context.WithTimeoutCause(ctx, directWait, ErrOverloaded)
-	err := l.backlog.enter(waiting, callerOf(req))
-	cancel()
-	if errors.Is(err, errRefused) {
-		err = ErrOverloaded
-	}
-	if err != nil {
-		l.countUnsent(ctx, err)
-		return nil, err
-	}
-	return l.send(ctx, req, func() (*weirv1.CheckResponse, error) { return checkAlone(ctx, l.config.Node, req, deadline) })
-}
-
-// checkInTurn is Check for an incoming request. The wait behind its caller's own checks
-// has no timeout, or a caller could pass unchecked by sending enough.
-func (l *Limiter) checkInTurn(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	if err := l.backlog.enter(ctx, callerOf(req)); err != nil {
-		l.countUnsent(ctx, err)
-		return nil, err
-	}
-
-	deadline := time.Now().Add(timeout)
-	return l.send(ctx, req, func() (*weirv1.CheckResponse, error) {
-		if client, ok := l.config.Node.(*batchingClient); ok {
-			return client.checkTogether(ctx, req, deadline)
-		}
-		return checkAlone(ctx, l.config.Node, req, deadline)
-	})
-}
-
-func callerOf(req *weirv1.CheckRequest) caller {
-	return caller{address: req.GetAttributes()["ip"], key: req.GetAttributes()["apiKey"]}
-}
-
-func (l *Limiter) countUnsent(ctx context.Context, cause error) {
-	switch {
-	case errors.Is(cause, errRefused):
-		l.refused.Add(1)
-	case errors.Is(cause, ErrOverloaded):
-		l.log.Warn(ctx, "too many checks are waiting for the rate limiter; add nodes", "shed", l.shed.Add(1))
-	case errors.Is(cause, circuitbreaker.ErrOpen):
-		l.failed.Add(1)
-	}
-}
-
-func checkAlone(ctx context.Context, node Node, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
-	ctx, cancel := lazytimer.WithDeadline(ctx, deadline)
-	defer cancel()
-	return node.Check(ctx, req)
-}
-
-// send makes a check that has a place in flight, and frees the place.
-func (l *Limiter) send(ctx context.Context, req *weirv1.CheckRequest, check func() (*weirv1.CheckResponse, error)) (*weirv1.CheckResponse, error) {
-	result := answered
-	defer func() { l.backlog.leave(callerOf(req), result) }()
-	if !l.breaker.allow() {
-		result = breakerOpen
-		l.failed.Add(1)
-		return nil, circuitbreaker.ErrOpen
-	}
-
-	res, err := check()
-	switch {
-	case err == nil:
-		l.breaker.succeeded()
-		if !res.GetAllowed() {
-			result = denied
-		}
-	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
-		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Add(1), "error", err)
-		l.breaker.succeeded()
-		result = overloaded
-		if !errors.Is(err, ErrOverloaded) {
-			err = ErrOverloaded
-		}
-	case ctx.Err() != nil, invalid(err): // a client that hung up, or sent nonsense, says nothing about the node
-		l.breaker.succeeded()
-	default:
-		l.failed.Add(1)
-		l.log.Warn(ctx, "rate limit check failed", "error", err)
-		result = l.breaker.failed()
-	}
-	return res, err
-}
-
-// invalid reports that the node refused the check itself, over the network or in process.
-func invalid(err error) bool {
-	return connect.CodeOf(err) == connect.CodeInvalidArgument || errors.Is(err, quota.ErrInvalid)
+	return l.client.Check(ctx, req)
 }

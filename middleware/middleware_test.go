@@ -201,7 +201,7 @@ func TestNodeFails(t *testing.T) {
 				assert.Equal(t, want, get(h, "/").Code)
 			}
 			assert.Equal(t, 5, hung.calls, "then the breaker opens")
-			assert.Equal(t, 5*400*time.Millisecond, time.Since(began))
+			assert.Equal(t, 5*2*time.Second, time.Since(began))
 			time.Sleep(time.Second)
 			synctest.Wait() // for the releases in the background
 			hung.err = errors.New("gone")

@@ -38,4 +38,4 @@ func (l *Limiter) warnIfChargedTwice(ctx context.Context, earlier string, a *adm
 	}
 }
 
-func (a *admission) policies() string { return headerOf(a.res, policyField) }
+func (a *admission) policies() string { return headerOf(a.Response, policyField) }

@@ -21,7 +21,6 @@ const (
 	// RefundAll returns the charge to every policy, as Refund does.
 	RefundAll
 	// RefundQuotas returns the charge to quotas, so that the request is not billed. Rate limits stay charged.
-	// A node up to 0.11.0 refuses it, and returns nothing.
 	RefundQuotas
 )
 
@@ -55,8 +54,9 @@ var httpStatuses = map[codes.Code]int{
 	codes.Canceled: 499, codes.Unimplemented: 501, codes.Unavailable: 503, codes.DeadlineExceeded: 504,
 }
 
+// refundByStatus applies Config.Refund to a request whose handler has returned.
 func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admission, status int) {
-	if a.res == nil || a.corrected.Load() {
+	if a.Response == nil || a.Corrected() {
 		return
 	}
 
@@ -64,7 +64,12 @@ func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admiss
 	if portion == RefundUnits && l.config.Cost == nil {
 		l.log.Warn(ctx, "RefundUnits has no effect without Config.Cost")
 	}
-	if err := RefundPortion(a.attach(ctx), portion); err != nil {
-		l.log.Warn(ctx, "a refund failed, and the request stays charged", "status", status, "error", err)
+
+	correction, err := portion.of(a.Request)
+	if correction != nil {
+		err = a.CorrectAndEnd(ctx, *correction)
+	}
+	if err != nil {
+		l.log.Warn(ctx, "a refund has failed", "status", status, "error", err)
 	}
 }

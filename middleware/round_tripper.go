@@ -43,8 +43,7 @@ func (t *roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if config.Corrections {
-		permit.admission.outgoing = true
-		r = r.WithContext(permit.admission.attach(ctx))
+		r = r.WithContext(permit.request.Attach(ctx))
 	}
 	res, err := t.next.RoundTrip(r)
 	if err != nil || res.Body == nil || permit.Response().GetHolder() == "" {

@@ -24,8 +24,11 @@ const (
 	StagePlan Stage = stage.Plan
 )
 
-// Validate reports an unknown Stage, or fields that StageAddress would ignore.
+// Validate reports a negative CheckTimeout, an unknown Stage, or fields that StageAddress would ignore.
 func (c *Config) Validate() error {
+	if c.CheckTimeout < 0 {
+		return fmt.Errorf("Config.CheckTimeout is %s; use a positive time, or 0 for the default", c.CheckTimeout)
+	}
 	if c.Stage == "" || c.Stage == StagePlan {
 		return nil
 	}

@@ -10,11 +10,8 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/client"
 )
-
-// lateStatusWait is how long a router may take to answer after the request's context has ended.
-// A hang-up, or the return of a timeout middleware, ends the context before the response.
-const lateStatusWait = time.Second
 
 const wrapTheRouter = "wrap the whole router in Limiter.HTTP"
 
@@ -140,7 +137,7 @@ func serverWriterOf(writer reflect.Value) reflect.Value {
 
 // awaitStatus refunds by the status that the router sends, or by 200 if it sends none.
 func (s *statusWatch) awaitStatus(ctx context.Context) {
-	done := s.limiter.lateRefunds.add(s.admission)
+	done := s.admission.AwaitsStatus()
 	var once sync.Once
 	refund := func(status int) {
 		once.Do(func() {
@@ -150,7 +147,7 @@ func (s *statusWatch) awaitStatus(ctx context.Context) {
 	}
 
 	stop := context.AfterFunc(ctx, func() {
-		time.Sleep(lateStatusWait)
+		time.Sleep(client.LateStatusWait)
 		background.Run(func() { refund(http.StatusOK) })
 	})
 	s.onLate.Store(new(func(status int) {

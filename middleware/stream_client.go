@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/gen/appv1"
 	"github.com/weirhq/weir/internal/model/nodeapi"
 )
 
@@ -80,7 +82,7 @@ func (bearer) RequireTransportSecurity() bool { return false }
 
 // Release frees a holder's concurrency slots, even if ctx is cancelled.
 func (s *Stream) Release(ctx context.Context, r *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
-	ctx, cancel := detach(ctx)
+	ctx, cancel := nodes.Detach(ctx)
 	defer cancel()
 
 	res, err := s.client.Release(ctx, r)
@@ -95,7 +97,7 @@ func (s *Stream) Renew(ctx context.Context, r *weirv1.RenewRequest) (*weirv1.Ren
 
 // Settle replaces a check's estimate with the true cost, even if ctx is cancelled.
 func (s *Stream) Settle(ctx context.Context, r *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
-	ctx, cancel := detach(ctx)
+	ctx, cancel := nodes.Detach(ctx)
 	defer cancel()
 
 	res, err := s.client.Settle(ctx, r)
@@ -104,10 +106,15 @@ func (s *Stream) Settle(ctx context.Context, r *weirv1.SettleRequest) (*weirv1.S
 
 // Refund returns a check's cost, even if ctx is cancelled.
 func (s *Stream) Refund(ctx context.Context, r *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
-	ctx, cancel := detach(ctx)
+	ctx, cancel := nodes.Detach(ctx)
 	defer cancel()
 
 	res, err := s.client.Refund(ctx, r)
+	return res, fromGRPC(err)
+}
+
+func (s *Stream) finish(ctx context.Context, r *weirv1.FinishRequest) (*weirv1.FinishResponse, error) {
+	res, err := appv1.NewFinishServiceClient(s.conn).Finish(ctx, r)
 	return res, fromGRPC(err)
 }
 

@@ -19,15 +19,15 @@ func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, r *http.Re
 		return w
 	}
 
-	wrapped := len(a.res.GetHeaders()) > 0 || a.freed != nil || a.address != nil || l.config.Refund != nil
+	wrapped := len(a.Response.GetHeaders()) > 0 || a.HasSlots() || a.address != nil || l.config.Refund != nil
 	if wrapped {
 		w = keepBodyLimit(w, r)
 	}
-	if len(a.res.GetHeaders()) > 0 {
+	if len(a.Response.GetHeaders()) > 0 {
 		w = keepHeaders(w, rateLimitKeys)
 	}
-	if a.res.GetHolder() != "" {
-		w = beforeLastByte(w, a.release) // so that the caller's next request finds the slots free
+	if a.HasSlots() {
+		w = beforeLastByte(w, a.End) // so that the caller's next request finds the slots free
 	}
 	return w
 }

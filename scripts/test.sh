@@ -3,7 +3,7 @@
 # that make test leaves out, and the race detector. docs/testing.md describes both.
 # Missing programs are installed where this user may (root on Debian); otherwise they are named.
 #
-# No flag here changes how a package is compiled, except for the race detector's and one overlay.
+# No flag here changes how a package is compiled, except for the race detector's.
 # The tests therefore share Go's build cache with go install, a plain go test and an editor.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -72,12 +72,10 @@ need_programs() {
 # compete with real deadlines. The run itself reports what does not build.
 compile() { GOGC=400 go list -e -test -export "$@" &>/dev/null || true; }
 
-# install_tools builds testrun, and the programs that tests then find up to date; see guide.Install and guide.BuildPatient.
+# install_tools builds testrun, and the programs that tests then find up to date; see guide.Install.
 install_tools() {
 	GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s \
 		./cmd/weir ./examples/{service,login,openai} ./internal/test/testenv/cmd/testrun
-	GOGC=400 GOBIN=$PWD/bin/test/patient go install -buildvcs=false -ldflags=-s \
-		-overlay=internal/test/testenv/guide/testdata/patient.json ./cmd/weir
 }
 
 # prepare installs programs while Go downloads and compiles.

@@ -84,7 +84,7 @@ func newShop(t *testing.T) *shop {
 	s.extra = map[string][]string{
 		"weir-database": {"PGHOST=" + databaseHost, "PGPORT=" + databasePort},
 		"weir":          append([]string{"WEIR_STORE_DEADLINE=5s"}, m.ports...),
-		"weir-proxy":    {"WEIR_ADMIN_LISTEN=" + testenv.Address(t), "PATH=" + guide.BuildPatient(t)},
+		"weir-proxy":    {"WEIR_ADMIN_LISTEN=" + testenv.Address(t), "PATH=" + guide.Build(t, "cmd/weir")},
 	}
 	s.installDocker(database, s.databasePassword(), m.page.Section(t, "Start it").Blocks(t, "sh")[1])
 	return s

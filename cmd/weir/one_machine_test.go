@@ -145,7 +145,7 @@ func (m *machine) runProxy(t *testing.T, name, command string) *harness.Process 
 	t.Cleanup(app.Close)
 
 	local := strings.NewReplacer(":8000", m.frontend, "http://localhost:3000", app.URL, "localhost:8081", m.node,
-		"weir proxy", guide.BuildPatient(t)+"/weir proxy")
+		"weir proxy", guide.Build(t, "cmd/weir")+"/weir proxy")
 	proxy := m.run(t, name, local.Replace(command), "WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_SHUTDOWN_DELAY=0s")
 	require.NoError(t, proxy.AwaitListener(t.Context(), m.frontend))
 	return proxy

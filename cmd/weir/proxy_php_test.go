@@ -87,7 +87,7 @@ func TestProxyBillsWhatAPHPAppServesAcrossRestarts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs PostgreSQL, Redis and PHP")
 	}
-	cluster := harness.Cluster{Group: testenv.Group(t), Binary: filepath.Join(guide.BuildPatient(t), "weir"), Env: []string{harness.SecretEnv}}
+	cluster := harness.Cluster{Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"), Env: []string{harness.SecretEnv}}
 	weir := func(input string, args ...string) string {
 		cmd := cluster.Command(t.Context(), args...)
 		cmd.Stdin = strings.NewReader(input)

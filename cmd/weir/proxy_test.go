@@ -30,7 +30,7 @@ func (d *devProcess) startProxy(t *testing.T, page guide.Page, section, app stri
 	address := testenv.Address(t)
 	page = page.Replace("localhost:8000", address, ":8000", address, "localhost:3000", app)
 
-	cmd := exec.CommandContext(t.Context(), "bash", "-c", "exec "+guide.BuildPatient(t)+"/"+page.Section(t, section).Blocks(t, "sh")[0])
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", "exec "+guide.Build(t, "cmd/weir")+"/"+page.Section(t, section).Blocks(t, "sh")[0])
 	cmd.Env = append([]string{"WEIR_ADMIN_LISTEN=127.0.0.1:0"}, d.env...)
 	guide.Serve(t, cmd, address)
 	return page
@@ -108,7 +108,7 @@ func sidecarArgs(t *testing.T, local ...string) []string {
 
 func TestProxyReloadsItsCredentials(t *testing.T) {
 	t.Parallel()
-	bin := guide.BuildPatient(t)
+	bin := guide.Build(t, "cmd/weir")
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	install := func(name, from string) { replaceFile(t, in(name), string(guide.Read(t, from))) }

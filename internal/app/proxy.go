@@ -145,7 +145,7 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 
 	server := proxy.NewServer(traces.Proxy(p.proxy))
 	group.Go(func() error {
-		if err := server.Serve(callers); !errors.Is(err, http.ErrServerClosed) {
+		if err := proxy.Serve(server, callers, p.registry); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/proxy"
 	"github.com/weirhq/weir/quota"
@@ -55,6 +57,7 @@ func (c *ProxyConfig) Register(f *pflag.FlagSet) {
 	f.Var((*proxiesFlag)(&h.Proxies), "trusted-proxies", "addresses or CIDR networks of the gateways and load balancers whose X-Forwarded-* and Forwarded headers are believed (default: none)")
 	f.StringSliceVar(&h.Origins, "allow-origins", nil, "origins whose pages may call the app from a browser, such as https://app.example; * allows all, without cookies")
 	f.StringSliceVar(&h.ClosedRoutes, "fail-closed", nil, `routes that get 503 while no node answers, such as "POST /login", or * for all (default: requests pass uncounted)`)
+	f.Var(quota.DurationFlag(&h.CheckTimeout, client.DefaultTimeout), "check-timeout", "how long a request waits for a node's answer before it counts as undecided; at least 400ms")
 	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer")
 
 	f.Var(quota.DurationFlag(&c.shutdownDelay, 5*time.Second), "shutdown-delay", "after SIGTERM, keep accepting requests for this time while health checks fail")
@@ -69,6 +72,8 @@ func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
 		return h, errShutdownDelay
 	case c.shutdownGrace < c.shutdownDelay:
 		return h, errors.New("--shutdown-grace includes --shutdown-delay, and cannot be shorter")
+	case h.CheckTimeout < nodes.CheckTime:
+		return h, fmt.Errorf("--check-timeout is %s, but a check that asks another region may take %s; use at least that", h.CheckTimeout, nodes.CheckTime)
 	case len(c.nodes) == 0:
 		return h, errors.New("--node is empty; list at least one, for example http://localhost:8081")
 	case h.KeyHeader != "" && !httpguts.ValidHeaderFieldName(h.KeyHeader):

@@ -196,7 +196,7 @@ func TestCallersWhoHangUp(t *testing.T) {
 	}
 }
 
-// hangingNode holds corrections until its gate opens, and then fails the first one.
+// hangingNode holds corrections until its gate opens, and then fails the first two attempts.
 type hangingNode struct {
 	weirv1connect.LimiterServiceClient
 	gate  *gate
@@ -206,7 +206,7 @@ type hangingNode struct {
 func (n *hangingNode) hang() error {
 	call := n.calls.Add(1)
 	<-n.gate.opened
-	if call <= 2 { // the middleware tries twice
+	if call <= 2 {
 		return context.DeadlineExceeded
 	}
 	return nil
@@ -241,14 +241,13 @@ func TestOnlyTheShutdownWaitsForACorrection(t *testing.T) {
 			t.Parallel()
 			hanging := &hangingNode{gate: newGate(t)}
 			s := startSite(t, node, c.app, func(c *setup) {
-				hanging.LimiterServiceClient, _ = c.Node.(patientNode)
+				hanging.LimiterServiceClient, _ = c.Node.(weirv1connect.LimiterServiceClient)
 				c.Node = hanging
 			})
 			s.send("GET /").reply().text()
-			// A correction that begins during the shutdown gets no second attempt, and a slow release gets no further time.
 			testenv.Within(t, stuckAfter, func() bool { return hanging.calls.Load() > 0 && s.charges().slots == 0 })
 
-			time.AfterFunc(2*releaseTimeout, hanging.gate.open)
+			time.AfterFunc(100*time.Millisecond, hanging.gate.open)
 			s.Shutdown(t.Context(), s.server)
 			assert.Equal(t, c.want, s.charges())
 		})

@@ -56,7 +56,8 @@ type exchange struct {
 
 	outcome outcome
 	// cost holds the lines of the app's Weir-Cost.
-	cost []string
+	cost      []string
+	corrected bool
 }
 
 func exchangeIn(ctx context.Context) *exchange {
@@ -122,6 +123,9 @@ func (x *exchange) receive(res *http.Response) error {
 	if res.StatusCode == http.StatusSwitchingProtocols {
 		return nil
 	}
+	if res.ProtoMajor == 1 && res.ContentLength >= 0 { // no trailer can follow, and the slots are freed before the last byte
+		x.correct(x.in.Context())
+	}
 
 	if _, typed := res.Header["Content-Type"]; !typed {
 		x.w.Header()["Content-Type"] = nil // or net/http would guess one
@@ -180,17 +184,6 @@ func (x *exchange) takeCost(h http.Header) {
 		x.cost = lines
 	}
 	delete(h, costHeader)
-}
-
-// correct refunds a request that the app has failed, or charges the cost that it has reported.
-func (x *exchange) correct(ctx context.Context) {
-	failed := x.outcome == appError || x.outcome == noAnswer
-	switch {
-	case failed && !x.proxy.config.BillErrors:
-		x.proxy.corrections.refund(ctx)
-	case len(x.cost) > 0:
-		x.proxy.corrections.settle(ctx, x.cost)
-	}
 }
 
 // upload is the body of a request. The transport reads it in a goroutine of its own.

@@ -74,7 +74,6 @@ func (l pipes) Close() error {
 
 func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// The time is simulated, because requests rightly pass when a busy machine holds a node up for the timeout of a check.
 func TestAFloodPassesOnlyTheLimit(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		parsed, err := quota.Parse([]byte(`[{ id: flood, key: apiKey, limit: 30/day, onStoreFailure: closed }]`))

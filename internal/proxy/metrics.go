@@ -10,8 +10,8 @@ import (
 )
 
 type metrics struct {
-	requests                      map[outcome]prometheus.Counter
-	invalidCosts, lostCorrections prometheus.Counter
+	requests     map[outcome]prometheus.Counter
+	invalidCosts prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight *atomic.Int64) *metrics {
@@ -26,14 +26,15 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 		stats := limiter.Stats()
 		return float64(stats.Shed + stats.Failed)
 	})
+	with.NewCounterFunc(prometheus.CounterOpts{
+		Name: "weir_proxy_lost_corrections_total",
+		Help: "Refunds, reported costs and releases that no node took. The estimate stayed charged, or the slot stayed taken until its lease ended.",
+	}, func() float64 { return float64(limiter.Stats().Lost) })
 
 	m := &metrics{
 		requests: map[outcome]prometheus.Counter{},
 		invalidCosts: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_proxy_invalid_costs_total", Help: "Responses whose Weir-Cost could not be read. The estimate stayed charged.",
-		}),
-		lostCorrections: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_proxy_lost_corrections_total", Help: "Refunds and reported costs that no node took. The estimate stayed charged.",
 		}),
 	}
 

@@ -4,7 +4,7 @@
 // A request is screened (request.go), checked by the middleware, and forwarded (exchange.go).
 // The call to the app does not end when the caller hangs up. The app would go on working, so the
 // caller could exceed a concurrency limit, and avoid a cost that is reported afterwards.
-// Refunds and reported costs are sent in the background (corrections.go).
+// Refunds and reported costs join the message that ends the request (corrections.go).
 package proxy
 
 import (
@@ -20,7 +20,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/middleware"
@@ -32,6 +31,8 @@ type Config struct {
 	App    *url.URL
 	AppTLS *tls.Config
 	Node   middleware.Node
+	// CheckTimeout is as in middleware.Config.
+	CheckTimeout time.Duration
 
 	// KeyHeader is as in middleware.Config.
 	KeyHeader string
@@ -57,9 +58,9 @@ type Proxy struct {
 	chain http.Handler
 	app   *transport
 
-	corrections *corrections
-	metrics     *metrics
-	log         throttle.Log
+	limiter *middleware.Limiter
+	metrics *metrics
+	log     throttle.Log
 
 	// hangUpWait is how long the app may work for a caller who has left.
 	hangUpWait time.Duration
@@ -86,7 +87,7 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 		hangUpWait: 5 * time.Minute, discardWait: 2 * time.Second, abortWait: time.Second,
 	}
 	limiter := middleware.New(middleware.Config{
-		Node: c.Node, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
+		Node: c.Node, CheckTimeout: c.CheckTimeout, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
 		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
 	})
 
@@ -97,7 +98,7 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 	}
 
 	p.metrics = newMetrics(reg, limiter, &p.inFlight)
-	p.corrections = &corrections{jobs: background.NewGroup(), metrics: p.metrics}
+	p.limiter = limiter
 	p.aborted, p.abort = context.WithCancel(context.Background())
 	return p, nil
 }

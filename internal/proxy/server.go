@@ -35,9 +35,9 @@ const (
 )
 
 const (
-	// releaseTimeout is that of the middleware, which finishes a slow release after its request has ended.
-	releaseTimeout = 400 * time.Millisecond
-	pollInterval   = 10 * time.Millisecond
+	// flushWait lets a batch time out on a hung node, and reach another.
+	flushWait    = 6 * time.Second
+	pollInterval = 10 * time.Millisecond
 )
 
 // NewServer returns the server for the app's port. h is a Proxy, or wraps one. Start it with Serve.
@@ -101,9 +101,11 @@ func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
 		cancel()
 	}
 
-	released := time.After(releaseTimeout)
-	p.corrections.jobs.Close()
-	<-released
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(grace), flushWait)
+	defer cancel()
+	if err := p.limiter.Flush(ctx); err != nil {
+		slog.WarnContext(ctx, "stopping with refunds, costs or releases that are now lost", "error", err)
+	}
 }
 
 // drain waits until the handlers have returned, and net/http has sent the ends of their responses.

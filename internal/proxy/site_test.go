@@ -76,9 +76,7 @@ type setup struct {
 
 func startSite(t *testing.T, node *harness.Server, app http.HandlerFunc, changes ...func(*setup)) *site {
 	t.Helper()
-	// The time for a check ends only when a test has paused the node.
-	client := patientNode{weirv1connect.NewLimiterServiceClient(http.DefaultClient, node.URL)}
-	c := setup{Config: Config{Node: client, Attributes: map[string]string{"plan": "free"}}, adjust: func(*Proxy, *http.Server) {}}
+	c := setup{Config: Config{Node: middleware.Dial(node.URL), Attributes: map[string]string{"plan": "free"}}, adjust: func(*Proxy, *http.Server) {}}
 	for _, change := range changes {
 		change(&c)
 	}
@@ -110,29 +108,14 @@ func startSite(t *testing.T, node *harness.Server, app http.HandlerFunc, changes
 	if c.callerTLS != nil {
 		l = tls.NewListener(l, c.callerTLS)
 	}
-	go func() { _ = s.server.Serve(l) }()
+	go func() { _ = Serve(s.server, l, prometheus.NewRegistry()) }()
 	t.Cleanup(func() {
 		s.abort()
 		_ = s.server.Close()
-		s.corrections.jobs.Close()
 	})
 	return s
 }
 
-// patientNode lifts the middleware's timeouts, which a busy machine would reach.
-type patientNode struct {
-	weirv1connect.LimiterServiceClient
-}
-
-func (n patientNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	return n.LimiterServiceClient.Check(context.WithoutCancel(ctx), r)
-}
-
-func (n patientNode) Release(ctx context.Context, r *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
-	return n.LimiterServiceClient.Release(context.WithoutCancel(ctx), r)
-}
-
-// withNodeAt uses the client of weir proxy.
 func withNodeAt(address string) func(*setup) {
 	return func(c *setup) { c.Node = middleware.Dial(address) }
 }
@@ -265,7 +248,10 @@ func (s *site) charges() charges {
 func (s *site) requireCharges(want charges) {
 	s.t.Helper()
 	require.Eventually(s.t, func() bool { return s.inFlight.Load() == 0 }, stuckAfter, time.Millisecond)
-	s.corrections.jobs.Close()
+
+	ctx, cancel := context.WithTimeout(s.t.Context(), stuckAfter)
+	defer cancel()
+	require.NoError(s.t, s.limiter.Flush(ctx))
 	require.EventuallyWithT(s.t, func(c *assert.CollectT) { assert.Equal(c, want, s.charges()) }, stuckAfter, 5*time.Millisecond)
 }
 

@@ -80,7 +80,8 @@ func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.Chec
 		}
 		for checks := range slices.Chunk(m.GetChecks(), wire.MaxBatch) {
 			weight := weigh(checks)
-			if err := inFlight.Acquire(ctx, weight); err != nil {
+			// A stalled node may be past the deadline that it was told, while the client still waits.
+			if err := inFlight.Acquire(context.WithoutCancel(ctx), weight); err != nil {
 				return err
 			}
 			first := number

@@ -27,21 +27,22 @@ func refunds(c *weirv1.FinishedCheck) bool {
 	return c.GetRefund() != weirv1.RefundScope_REFUND_SCOPE_UNSPECIFIED
 }
 
-// Apply frees the slots of a check, and then corrects it. Each step runs even if the other fails.
-// A failed release hides an invalid correction, so that the caller tries again until the slots are free.
-func Apply(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings []string, err error) {
-	var unreleased error
-	if c.GetHolder() != "" {
-		_, unreleased = node.Release(ctx, &weirv1.ReleaseRequest{Attributes: c.GetAttributes(), Holder: c.GetHolder()})
-	}
+// Result is the outcome of Apply. A step that the check does not ask for has no error.
+type Result struct {
+	Release, Correction error
+	// Warnings name input of the correction that had no effect.
+	Warnings []string
+}
 
-	switch {
-	case Corrects(c):
-		warnings, err = correct(ctx, node, c)
-	case c.GetHolder() == "":
-		warnings = []string{"nothing was changed; send a holder, a true cost or a refund"}
+// Apply frees the slots of a check, and then corrects it. Each step runs even if the other fails.
+func Apply(ctx context.Context, node Node, c *weirv1.FinishedCheck) (r Result) {
+	if c.GetHolder() != "" {
+		_, r.Release = node.Release(ctx, &weirv1.ReleaseRequest{Attributes: c.GetAttributes(), Holder: c.GetHolder()})
 	}
-	return warnings, cmp.Or(unreleased, err)
+	if Corrects(c) {
+		r.Warnings, r.Correction = correct(ctx, node, c)
+	}
+	return r
 }
 
 func correct(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings []string, err error) {

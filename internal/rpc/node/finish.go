@@ -20,15 +20,28 @@ func (n Service) Finish(ctx context.Context, m *weirv1.FinishRequest) (*weirv1.F
 	}
 
 	results := make([]*weirv1.FinishResult, len(m.GetChecks()))
-	background.Parallel(m.GetChecks(), func(i int, c *weirv1.FinishedCheck) {
-		warnings, err := finish.Apply(ctx, n.Limiter, c)
-
-		results[i] = &weirv1.FinishResult{Warnings: warnings}
-		if err != nil {
-			failure := wire.ToConnect(err)
-			results[i].Error = wire.Message(failure)
-			results[i].Code = uint32(connect.CodeOf(failure))
-		}
-	})
+	background.Parallel(m.GetChecks(), func(i int, c *weirv1.FinishedCheck) { results[i] = n.finishOne(ctx, c) })
 	return &weirv1.FinishResponse{Results: results}, nil
+}
+
+func (n Service) finishOne(ctx context.Context, c *weirv1.FinishedCheck) *weirv1.FinishResult {
+	r := finish.Apply(ctx, n.Limiter, c)
+
+	switch {
+	case r.Correction != nil:
+		return failedFinish(r.Correction)
+	case r.Release != nil && finish.Corrects(c):
+		// An error would have the caller repeat a correction that may be held. The node retries the release itself.
+		r.Warnings = append(r.Warnings, "holder: the store did not answer, so the node frees the slots later")
+	case r.Release != nil:
+		return failedFinish(r.Release)
+	case c.GetHolder() == "" && !finish.Corrects(c):
+		r.Warnings = []string{"nothing was changed; send a holder, a true cost or a refund"}
+	}
+	return &weirv1.FinishResult{Warnings: r.Warnings}
+}
+
+func failedFinish(cause error) *weirv1.FinishResult {
+	err := wire.ToConnect(cause)
+	return &weirv1.FinishResult{Error: wire.Message(err), Code: uint32(connect.CodeOf(err))}
 }

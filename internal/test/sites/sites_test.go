@@ -19,7 +19,7 @@ func TestSites(t *testing.T) {
 }
 
 func compareSites(t *testing.T, dirs ...string) {
-	bin := guide.BuildPatient(t)
+	bin := guide.Build(t, "cmd/weir")
 	for _, dir := range dirs {
 		paths, err := filepath.Glob(dir + "/*.txtar")
 		require.NoError(t, err)

@@ -27,43 +27,24 @@ func Build(tb testing.TB, packages ...string) string {
 	return Install(tb, paths...)
 }
 
-// BuildPatient is Build for a weir whose proxy waits for its nodes as long as a Patient gateway does.
-// The shipped one lets a request pass uncounted after 400 ms, and has no flag for that.
-func BuildPatient(tb testing.TB) string {
-	tb.Helper()
-	return install(tb, program{pkg: module + "/cmd/weir", folder: "patient", overlay: "internal/test/testenv/guide/testdata/patient.json"})
-}
-
-// Install is Build for whole import paths. That of another module ends in @VERSION.
-func Install(tb testing.TB, packages ...string) string {
-	tb.Helper()
-	var programs []program
-	for _, p := range packages {
-		programs = append(programs, program{pkg: p})
-	}
-	return install(tb, programs...)
-}
-
-// program is a main package. A variant has its own folder in bin/test, and a file for go's flag -overlay.
-type program struct{ pkg, folder, overlay string }
-
 // installed has the directory of each program that this process has installed.
 // Even finding a program up to date takes go half a second.
 var installed = struct {
 	sync.Mutex
-	dirs map[program]string
-}{dirs: map[program]string{}}
+	dirs map[string]string
+}{dirs: map[string]string{}}
 
-func install(tb testing.TB, programs ...program) string {
+// Install is Build for whole import paths. That of another module ends in @VERSION.
+func Install(tb testing.TB, packages ...string) string {
 	tb.Helper()
 	installed.Lock()
 	defer installed.Unlock()
 	own := tb.TempDir()
-	for _, p := range programs {
+	for _, p := range packages {
 		if _, ok := installed.dirs[p]; !ok {
 			installed.dirs[p] = installShared(tb, p)
 		}
-		importPath, _, _ := strings.Cut(p.pkg, "@")
+		importPath, _, _ := strings.Cut(p, "@")
 		name := path.Base(importPath)
 		require.NoError(tb, os.Symlink(filepath.Join(installed.dirs[p], name), filepath.Join(own, name)))
 	}
@@ -72,19 +53,19 @@ func install(tb testing.TB, programs ...program) string {
 
 // installShared installs into bin/test, where go links a program only if it is out of date, and returns that directory.
 // Test processes take turns, so that a program is linked once and never read while it is being written.
-func installShared(tb testing.TB, p program) string {
+func installShared(tb testing.TB, pkg string) string {
 	tb.Helper()
 	// The chart's module has other versions of the dependencies, so go runs in the main one.
 	root, err := harness.Output(exec.CommandContext(tb.Context(), "go", "list", "-m", "-f", "{{.Dir}}", module))
 	require.NoError(tb, err)
-	shared := filepath.Join(root, "bin", "test", p.folder)
+	shared := filepath.Join(root, "bin", "test")
 	require.NoError(tb, os.MkdirAll(shared, 0o750))
 	lock, err := os.Open(shared) //nolint:gosec // a directory of the checkout
 	require.NoError(tb, err)
 	defer func() { _ = lock.Close() }()
 	require.NoError(tb, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 
-	cmd := exec.CommandContext(tb.Context(), "go", "install", "-buildvcs=false", "-ldflags=-s", "-overlay="+p.overlay, p.pkg) //nolint:gosec // a test names it
+	cmd := exec.CommandContext(tb.Context(), "go", "install", "-buildvcs=false", "-ldflags=-s", pkg) //nolint:gosec // a test names it
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "GOBIN="+shared, "GOGC=400")
 	_, err = harness.Output(cmd)

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -34,10 +34,8 @@ func TestANewTokenReachesCallsAndBatches(t *testing.T) {
 	defer s.Close()
 
 	config := DialConfig{URLs: []string{s.URL}, TokenFunc: func() string { return fmt.Sprint(token.Load()) }}
-	client, err := DialNodes(config)
+	client, err := Dial(config)
 	require.NoError(t, err)
-	batching, ok := client.(*batchingClient)
-	require.True(t, ok)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
@@ -46,13 +44,13 @@ func TestANewTokenReachesCallsAndBatches(t *testing.T) {
 		_, _ = client.Release(ctx, &weirv1.ReleaseRequest{})
 		assert.Equal(t, "Bearer "+current, seen.Swap(""))
 
-		awaitStreams(ctx, t, batching)
-		answers := together(ctx, t, batching, 2)
+		awaitStreams(ctx, t, client.batcher)
+		answers := together(ctx, t, client.batcher, 2)
 		assert.Equal(t, []string{"batched", "batched"}, []string{<-answers, <-answers})
 		assert.Equal(t, "Bearer "+current, seen.Load())
 	}
 
 	config.Token = "fixed"
-	_, err = DialNodes(config)
+	_, err = Dial(config)
 	assert.ErrorContains(t, err, "set only one")
 }

@@ -1,11 +1,12 @@
-package middleware
+package nodes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,24 +16,18 @@ import (
 	"github.com/weirhq/weir/internal/model/drain"
 )
 
-// placeholderURL is what the generated client is given. The pool replaces it in each request.
-const placeholderURL = "http://weir.invalid"
+// PlaceholderURL is what the generated client is given. The pool replaces it in each request.
+const PlaceholderURL = "http://weir.invalid"
 
 // probeInterval is how often a failed node is asked whether it is ready again.
 const probeInterval = time.Second
 
-// pool is a connect.HTTPClient with round robin and failover.
+// pool is a connect.HTTPClient that spreads calls over the healthy nodes, and fails over.
 type pool struct {
 	nodes          []*poolNode
 	checks, others *http.Client
 	token          func() string
 	turn           atomic.Uint64
-}
-
-type poolNode struct {
-	base    *url.URL
-	failed  atomic.Bool
-	probing atomic.Bool
 }
 
 func (p *pool) Do(r *http.Request) (*http.Response, error) {
@@ -48,7 +43,7 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 		out.Host = ""
 		out.Body = body
 		p.authorise(out)
-		res, err := exchange(client, out)
+		res, err := nodes[0].call(client, out, check)
 		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
 			nodes[0].failed.Store(err != nil || avoid(res, check))
 		}
@@ -96,33 +91,70 @@ func (p *pool) authorise(r *http.Request) {
 	}
 }
 
-// order returns the healthy nodes, starting with the next in turn, and then the failed ones.
+// order returns the healthy nodes, and then the others. Within each group, nodes with fewer unanswered checks
+// come first, and equal ones take turns. A node that begins to hang so gets only a part of the checks in flight.
 func (p *pool) order(ctx context.Context) []*poolNode {
 	if len(p.nodes) == 1 {
 		return p.nodes
 	}
-	var healthy, failed []*poolNode
+
+	var healthy, others []loadedNode
 	for _, n := range p.nodes {
-		if !n.failed.Load() {
-			healthy = append(healthy, n)
+		load, ok := n.state()
+		if ok {
+			healthy = append(healthy, loadedNode{n, load})
 			continue
 		}
-		failed = append(failed, n)
-		if !n.probing.Swap(true) {
+
+		others = append(others, loadedNode{n, load})
+		if n.failed.Load() && !n.probing.Swap(true) {
 			time.AfterFunc(probeInterval, func() { p.probe(context.WithoutCancel(ctx), n) })
 		}
 	}
-	if len(healthy) == 0 {
-		healthy, failed = failed, nil
+
+	turn := p.turn.Add(1)
+	return appendByLoad(appendByLoad(nil, healthy, turn), others, turn)
+}
+
+type loadedNode struct {
+	*poolNode
+	load int64
+}
+
+func appendByLoad(order []*poolNode, group []loadedNode, turn uint64) []*poolNode {
+	if len(group) == 0 {
+		return order
 	}
-	first := p.turn.Add(1) % uint64(len(healthy))
-	return slices.Concat(healthy[first:], healthy[:first], failed)
+
+	first := turn % uint64(len(group))
+	group = slices.Concat(group[first:], group[:first])
+	slices.SortStableFunc(group, func(a, b loadedNode) int { return cmp.Compare(a.load, b.load) })
+	for _, n := range group {
+		order = append(order, n.poolNode)
+	}
+	return order
+}
+
+// dial gives up early only while another node is healthy. On a busy machine, a good connection can be late too.
+func (p *pool) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	healthy := 0
+	for _, n := range p.nodes {
+		if _, ok := n.state(); ok {
+			healthy++
+		}
+	}
+
+	var dialer net.Dialer
+	if healthy > 1 {
+		dialer.Timeout = connectTimeout
+	}
+	return dialer.DialContext(ctx, network, address)
 }
 
 // probe tests a failed node in the background, so that no request waits for one that hangs.
 func (p *pool) probe(ctx context.Context, n *poolNode) {
 	defer n.probing.Store(false)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, CheckTime)
 	defer cancel()
 	r := (&http.Request{Method: http.MethodGet, URL: n.base.JoinPath("readyz"), Header: http.Header{}}).WithContext(ctx)
 	p.authorise(r)

@@ -1,4 +1,4 @@
-package middleware
+package client
 
 import (
 	"fmt"
@@ -7,7 +7,15 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/client/nodes"
 )
+
+// LateStatusWait is how long a router may take to answer after the request's context has ended.
+// A hang-up, or the return of a timeout middleware, ends the context before the response.
+const LateStatusWait = time.Second
+
+// AwaitsStatus says that the request's refund depends on a status that its router has yet to send. Call the result after that refund.
+func (r *Request) AwaitsStatus() (done func()) { return r.client.lateRefunds.add(r.Check, r.Response) }
 
 // lateRefunds tracks the requests that took the last of a limit, and still wait for their status.
 // Their refund decides whether the next request of the same kind is denied.
@@ -25,11 +33,11 @@ func usedUp(d *weirv1.Decision) bool {
 }
 
 // add tracks a request until the result is called.
-func (r *lateRefunds) add(a *admission) (done func()) {
-	if !slices.ContainsFunc(a.res.GetDecisions(), usedUp) {
+func (r *lateRefunds) add(check *weirv1.CheckRequest, res *weirv1.CheckResponse) (done func()) {
+	if !slices.ContainsFunc(res.GetDecisions(), usedUp) {
 		return func() {}
 	}
-	kind := kindOf(a.check)
+	kind := kindOf(check)
 	ended := make(chan struct{})
 
 	r.mu.Lock()
@@ -70,7 +78,7 @@ func awaitRefund(ended <-chan struct{}) bool {
 	select {
 	case <-ended:
 		return true
-	case <-time.After(lateStatusWait + timeout):
+	case <-time.After(LateStatusWait + nodes.CheckTime):
 		return false
 	}
 }

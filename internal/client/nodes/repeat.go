@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"bytes"
@@ -14,12 +14,30 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/quota"
 )
 
 // This file says when a failed call can go to another node without being charged twice.
 
 // maxErrorBytes bounds what is read of an error response.
 const maxErrorBytes = 64 << 10
+
+// Invalid reports that the node refused the call itself, over the network or in process.
+func Invalid(err error) bool {
+	return connect.CodeOf(err) == connect.CodeInvalidArgument || errors.Is(err, quota.ErrInvalid)
+}
+
+// Uncharged reports that a check which failed has certainly taken nothing.
+func Uncharged(err error) bool {
+	code := connect.CodeOf(err)
+	denied := code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied
+	return unsent(err) || Invalid(err) || denied || (connect.IsWireError(err) && refusesUncharged(code))
+}
+
+// refusesUncharged reports a code that a node sends before it charges.
+func refusesUncharged(code connect.Code) bool {
+	return code == connect.CodeUnavailable || code == connect.CodeResourceExhausted || code == connect.CodeInvalidArgument
+}
 
 // unsent reports that a request failed before it could reach the node.
 func unsent(err error) bool {

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,11 +21,10 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 )
 
-// oneCoreNode admits 30 checks. A handshake takes ten times the CPU of a check.
+// oneCoreNode has one core. A handshake takes ten times the CPU of a check.
 type oneCoreNode struct {
 	weirv1connect.UnimplementedLimiterServiceHandler
-	core   chan struct{}
-	checks atomic.Int64
+	core chan struct{}
 }
 
 func (n *oneCoreNode) compute(timeSlices int) {
@@ -43,7 +41,7 @@ func (n *oneCoreNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv
 	}
 
 	n.compute(1)
-	return &weirv1.CheckResponse{Allowed: new(n.checks.Add(1) <= 30)}, nil
+	return &weirv1.CheckResponse{}, nil
 }
 
 // pipeListener accepts the connections that are sent to it.
@@ -64,7 +62,7 @@ func (l pipeListener) Close() error {
 func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // dialOneCore reaches a oneCoreNode in memory, with TLS and a token. Its first connections hang.
-func dialOneCore(t *testing.T, hanging int64) Node {
+func dialOneCore(t *testing.T, hanging int64) Checker {
 	t.Helper()
 	certificate, err := tls.LoadX509KeyPair(testenv.NewCA(t).Issue(t, time.Now().Add(time.Hour)))
 	require.NoError(t, err)
@@ -86,7 +84,9 @@ func dialOneCore(t *testing.T, hanging int64) Node {
 
 	config := DialConfig{URLs: []string{"localhost"}, Token: "secret", TLS: &tls.Config{RootCAs: x509.NewCertPool()}}
 	config.TLS.RootCAs.AddCert(certificate.Leaf)
-	transport := config.transport()
+	p, err := config.newPool()
+	require.NoError(t, err)
+	transport := config.transport(p)
 	var dials atomic.Int64
 	transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
@@ -96,32 +96,26 @@ func dialOneCore(t *testing.T, hanging int64) Node {
 		return near, nil
 	}
 
-	p, err := config.newPool()
-	require.NoError(t, err)
 	p.checks = &http.Client{Transport: transport}
 	p.others = p.checks
-	return weirv1connect.NewLimiterServiceClient(p, placeholderURL)
+	return weirv1connect.NewLimiterServiceClient(p, PlaceholderURL)
 }
 
-func TestAFloodOnNewTLSConnectionsDoesNotPass(t *testing.T) {
+func TestABurstOnNewTLSConnectionsIsDecidedInTime(t *testing.T) {
 	for name, hanging := range map[string]int64{"a healthy node": 0, "the first handshakes hang": maxHandshakes} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
-				var served atomic.Int64
-				l := New(Config{Node: dialOneCore(t, hanging)})
-				h := l.HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
+				node := dialOneCore(t, hanging)
 
-				var flood sync.WaitGroup
-				for range 500 {
-					flood.Go(func() {
-						h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
+				var burst sync.WaitGroup
+				for range 256 {
+					burst.Go(func() {
+						_, err := Check(t.Context(), node, &weirv1.CheckRequest{}, CheckTime)
+						assert.NoError(t, err)
 					})
 					time.Sleep(time.Microsecond)
 				}
-				flood.Wait()
-
-				assert.EqualValues(t, 30, served.Load())
-				assert.Zero(t, l.Stats())
+				burst.Wait()
 			})
 		})
 	}

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -34,16 +34,20 @@ func (scriptedNode) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckR
 }
 
 func (n scriptedNode) CheckStream(ctx context.Context, s *bidiStream) error {
-	if _, ok := ctx.Deadline(); !ok || s.RequestHeader().Get("Authorization") != "Bearer secret" {
+	at, ok := ctx.Deadline()
+	if !ok || s.RequestHeader().Get("Authorization") != "Bearer secret" {
 		return errors.New("the stream lacks its deadline or token")
 	}
 	if m, err := s.Receive(); len(m.GetChecks()) == 0 {
 		return err
 	}
+	if time.Until(at) > CheckTime {
+		return errors.New("the node is told the client's whole wait")
+	}
 	return n.script(s)
 }
 
-func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error) (context.Context, *batchingClient) {
+func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error) (context.Context, *batcher) {
 	t.Helper()
 	_, service := weirv1connect.NewLimiterServiceHandler(scriptedNode{script: script})
 	s := httptest.NewUnstartedServer(service)
@@ -66,20 +70,19 @@ func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error)
 	p.checks = s.Client() // without a timeout, for busy machines
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	return ctx, &batchingClient{
-		LimiterServiceClient: weirv1connect.NewLimiterServiceClient(p, placeholderURL), streams: newShortStreams(p, config.transport()),
+	return ctx, &batcher{
+		node: weirv1connect.NewLimiterServiceClient(p, PlaceholderURL), streams: newShortStreams(p, config.transport(p)),
 	}
 }
 
 // together makes n checks as one batch. It returns their holders or error codes, in the order of the answers.
-func together(ctx context.Context, t *testing.T, b *batchingClient, n int) <-chan string {
+func together(ctx context.Context, t *testing.T, b *batcher, n int) <-chan string {
 	t.Helper()
 	b.pending = []*batchedCheck{{}} // so that no check is the first, which would flush
-	deadline, _ := ctx.Deadline()
 	answers := make(chan string, n)
 	for range n {
 		go func() {
-			res, err := b.checkTogether(ctx, &weirv1.CheckRequest{}, deadline)
+			res, err := b.check(ctx, &weirv1.CheckRequest{}, time.Minute)
 			if err != nil {
 				answers <- connect.CodeOf(err).String()
 				return
@@ -93,11 +96,11 @@ func together(ctx context.Context, t *testing.T, b *batchingClient, n int) <-cha
 		return len(b.pending) > n
 	}, time.Minute, time.Millisecond)
 	b.pending = b.pending[1:]
-	b.flush(ctx, deadline)
+	b.flush(ctx, time.Minute)
 	return answers
 }
 
-func awaitStreams(ctx context.Context, t *testing.T, b *batchingClient) {
+func awaitStreams(ctx context.Context, t *testing.T, b *batcher) {
 	t.Helper()
 	require.Eventually(t, func() bool { return b.streams.usable(ctx) }, time.Minute, time.Millisecond)
 }
@@ -157,7 +160,9 @@ func TestABatchDecodesToItsChecks(t *testing.T) {
 		{},
 		{Attributes: map[string]string{"ip": "", "user": strings.Repeat("é", 300)}, Cost: new(int64(0)), Costs: map[string]int64{"rows": 7}, Holder: "h"},
 	}}
-	encoded, err := proto.Marshal(batchOf([]*batchedCheck{forBatch(t.Context(), want.GetChecks()[0]), forBatch(t.Context(), want.GetChecks()[1])}))
+	encoded, err := proto.Marshal(BatchOf(&weirv1.CheckBatchRequest{}, [][]byte{
+		forBatch(t.Context(), want.GetChecks()[0]).encoded, forBatch(t.Context(), want.GetChecks()[1]).encoded,
+	}))
 	require.NoError(t, err)
 
 	got := &weirv1.CheckBatchRequest{}
@@ -168,7 +173,7 @@ func TestABatchDecodesToItsChecks(t *testing.T) {
 
 func TestOnlyABusyClientGathersChecks(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b := &batchingClient{streams: &shortStreams{}}
+		b := &batcher{streams: &shortStreams{}}
 		b.streams.working.Store(true)
 		for waiting, want := range map[int64]time.Duration{7: 0, 8: time.Millisecond} {
 			b.waiting.Store(waiting)

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -9,24 +9,24 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 )
 
-// detach returns the context for a correction or release, which must outlive a cancelled request.
-// It keeps a deadline that is still ahead, and otherwise allows correctionTimeout.
-func detach(ctx context.Context) (context.Context, context.CancelFunc) {
+// Detach returns the context for a correction or release, which must outlive a cancelled request.
+// It keeps a deadline that is still ahead, and otherwise allows CorrectionTimeout.
+func Detach(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok || ctx.Err() != nil || time.Until(deadline) <= 0 {
-		deadline = time.Now().Add(correctionTimeout)
+		deadline = time.Now().Add(CorrectionTimeout)
 	}
 	return context.WithDeadline(context.WithoutCancel(ctx), deadline)
 }
 
-// detachCorrections is the interceptor that applies detach in the client of DialNodes.
+// detachCorrections is the interceptor that applies Detach in a Client.
 func detachCorrections(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		switch r.Spec().Procedure {
 		case weirv1connect.LimiterServiceSettleProcedure,
 			weirv1connect.LimiterServiceRefundProcedure,
 			weirv1connect.LimiterServiceReleaseProcedure:
-			ctx, cancel := detach(ctx)
+			ctx, cancel := Detach(ctx)
 			defer cancel()
 			return next(ctx, r)
 		default:

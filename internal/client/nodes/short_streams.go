@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -75,7 +75,7 @@ type shortStreamClient struct {
 }
 
 func newShortStreamClient(p *pool) shortStreamClient {
-	url := placeholderURL + weirv1connect.LimiterServiceCheckStreamProcedure
+	url := PlaceholderURL + weirv1connect.LimiterServiceCheckStreamProcedure
 	uncompressed := connect.WithAcceptCompression("gzip", nil, nil)
 	return shortStreamClient{connect.NewClient[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse](p, url, uncompressed)}
 }

@@ -1,24 +1,26 @@
-package middleware
+package client
 
 import (
-	"context"
-	"crypto/rand"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/client/backlog"
+	"github.com/weirhq/weir/internal/client/nodes"
 )
+
+// MayOutlastResponse says that the request's slots cannot be freed before its last byte. Call the result when its handler returns.
+func (r *Request) MayOutlastResponse() (returned func()) {
+	return r.client.lateSlots.addHandler(callerOf(r.Check), r.freed)
+}
 
 // lateSlots tracks the slots that may still be held when their caller has the whole response:
 // those behind a writer of outer middleware, and those whose release is slow.
 type lateSlots struct {
 	mu       sync.Mutex
-	handlers map[caller]*runningHandlers
+	handlers map[backlog.Caller]*runningHandlers
 	// releases are under way. Each channel is closed when its release ends.
 	releases map[<-chan struct{}]struct{}
 	released uint64
@@ -39,12 +41,12 @@ type slotsMark struct {
 }
 
 // addHandler tracks a handler until the result is called, and then its release.
-func (s *lateSlots) addHandler(c caller, freed <-chan struct{}) (returned func()) {
+func (s *lateSlots) addHandler(c backlog.Caller, freed <-chan struct{}) (returned func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	if s.handlers == nil {
-		s.handlers = map[caller]*runningHandlers{}
+		s.handlers = map[backlog.Caller]*runningHandlers{}
 	}
 	running := s.handlers[c]
 	if running == nil {
@@ -87,7 +89,7 @@ func (s *lateSlots) addRelease(freed <-chan struct{}) {
 	})
 }
 
-func (s *lateSlots) mark(c caller) slotsMark {
+func (s *lateSlots) mark(c backlog.Caller) slotsMark {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -112,7 +114,7 @@ func (s *lateSlots) freedSince(m slotsMark) bool {
 	released := s.released
 	s.mu.Unlock()
 
-	expired := time.After(timeout)
+	expired := time.After(nodes.CheckTime)
 	for _, freed := range pending {
 		select {
 		case <-freed:
@@ -122,49 +124,3 @@ func (s *lateSlots) freedSince(m slotsMark) bool {
 	}
 	return len(pending) > 0 || released != m.released
 }
-
-// decide sets a.res. It repeats a denied check once, if a late release or refund may change that.
-func (l *Limiter) decide(ctx context.Context, a *admission) (err error) {
-	refunded := l.lateRefunds.mark(a.check)
-	before := l.lateSlots.mark(callerOf(a.check))
-	a.res, err = l.checkInTurn(ctx, a.check)
-	if a.res == nil || a.res.GetAllowed() {
-		return err
-	}
-
-	if (lacksOnlySlots(a.res) && l.lateSlots.freedSince(before)) || awaitRefund(refunded) {
-		l.checkAgain(ctx, a)
-	}
-	return err
-}
-
-// checkAgain replaces a denial with a new decision. Without an answer, the denial stands.
-func (l *Limiter) checkAgain(ctx context.Context, a *admission) {
-	check := proto.CloneOf(a.check)
-	check.Holder = rand.Text() // the node may still be freeing what the denied holder took
-
-	res, err := l.checkInTurn(ctx, check)
-	if err != nil {
-		go background.Run(func() { l.release(ctx, check) })
-		return
-	}
-	a.check = check
-	a.res = res
-}
-
-// lacksOnlySlots reports whether full concurrency limits, and nothing else, denied a check.
-func lacksOnlySlots(res *weirv1.CheckResponse) (lacks bool) {
-	for _, d := range res.GetDecisions() {
-		if d.GetAllowed() || d.GetShadow() {
-			continue
-		}
-
-		if !countsSlots(d) || d.GetUnchecked() || d.GetMissingKey() != "" {
-			return false
-		}
-		lacks = true
-	}
-	return lacks && !res.GetAllowed()
-}
-
-func countsSlots(d *weirv1.Decision) bool { return d.GetWindowMs() == 0 && d.GetPeriod() == "" }

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"unicode/utf8"
@@ -9,7 +9,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-// Field numbers of CheckBatchRequest, CheckRequest and a map's entry.
+// Field numbers of CheckBatchRequest and FinishRequest, of CheckRequest and a map's entry.
 const (
 	checksField     = 1
 	attributesField = 1
@@ -40,15 +40,14 @@ func encodeCheck(r *weirv1.CheckRequest) (encoded []byte, ok bool) {
 	return encoded, err == nil
 }
 
-// batchOf returns a message that is sent as a batch of these checks, without encoding them again.
-func batchOf(checks []*batchedCheck) *weirv1.CheckBatchRequest {
+// BatchOf fills an empty batch with checks that are already encoded, and returns it.
+func BatchOf[M proto.Message](batch M, checks [][]byte) M {
 	fields := make([]byte, 0, len(checks)*usualBytes)
 	for _, c := range checks {
-		fields = appendField(fields, checksField, c.encoded)
+		fields = appendField(fields, checksField, c)
 	}
-	message := &weirv1.CheckBatchRequest{}
-	message.ProtoReflect().SetUnknown(fields)
-	return message
+	batch.ProtoReflect().SetUnknown(fields)
+	return batch
 }
 
 func appendField[T string | []byte](b []byte, number protowire.Number, value T) []byte {

@@ -1,4 +1,4 @@
-package middleware
+package nodes
 
 import (
 	"context"
@@ -13,14 +13,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 )
 
 // These bounds keep a batch well within what a node accepts.
 const (
 	maxBatchChecks       = 128
-	maxBatchedCheckBytes = maxMessageBytes / maxBatchChecks
+	maxBatchedCheckBytes = 2 << 10
 )
 
 // With busyChecks waiting for an answer, a batch gathers checks for up to maxGathering.
@@ -32,10 +31,31 @@ const (
 // errSendAlone says that a check was not charged in a batch, and needs a call of its own.
 var errSendAlone = errors.New("the check needs a call of its own")
 
-// batchingClient is the client of DialNodes. It can send checks that arrive together as one short CheckStream,
-// which has a deadline like a single call, and answers each check as soon as it is decided.
-type batchingClient struct {
-	weirv1connect.LimiterServiceClient
+// Checker is any node.
+type Checker interface {
+	Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
+}
+
+// Check sends the check of an incoming request, and waits for timeout. A Client may send it in a batch,
+// so ctx must not end, and all callers of one Client should have the same timeout.
+func Check(ctx context.Context, node Checker, r *weirv1.CheckRequest, timeout time.Duration) (*weirv1.CheckResponse, error) {
+	if client, ok := node.(*Client); ok && client.batcher != nil {
+		return client.batcher.check(ctx, r, timeout)
+	}
+	return CheckAlone(ctx, node, r, time.Now().Add(timeout))
+}
+
+// CheckAlone sends a check in a call of its own, and waits until end.
+func CheckAlone(ctx context.Context, node Checker, r *weirv1.CheckRequest, end time.Time) (*weirv1.CheckResponse, error) {
+	ctx, cancel := forCheck(ctx, end)
+	defer cancel()
+	return node.Check(ctx, r)
+}
+
+// batcher sends checks that arrive together as one short CheckStream, which has a deadline like a single call,
+// and answers each check as soon as it is decided.
+type batcher struct {
+	node    Checker
 	streams *shortStreams
 
 	// waiting counts the checks that are pending or in flight.
@@ -55,11 +75,10 @@ type batchedCheck struct {
 	err      error
 }
 
-// checkTogether is Check for callers that all have the same timeout, and do not cancel.
-func (b *batchingClient) checkTogether(ctx context.Context, r *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+func (b *batcher) check(ctx context.Context, r *weirv1.CheckRequest, timeout time.Duration) (*weirv1.CheckResponse, error) {
 	c := forBatch(ctx, r)
 	if c == nil {
-		return checkAlone(ctx, b, r, deadline)
+		return CheckAlone(ctx, b.node, r, time.Now().Add(timeout))
 	}
 	b.waiting.Add(1)
 	defer b.waiting.Add(-1)
@@ -75,12 +94,12 @@ func (b *batchingClient) checkTogether(ctx context.Context, r *weirv1.CheckReque
 	b.mu.Unlock()
 	if first {
 		b.gather(previous)
-		b.flush(ctx, deadline)
+		b.flush(ctx, timeout)
 	}
 
 	c.done.Wait()
 	if errors.Is(c.err, errSendAlone) {
-		return checkAlone(ctx, b, r, deadline)
+		return CheckAlone(ctx, b.node, r, time.Now().Add(timeout))
 	}
 	return c.response, c.err
 }
@@ -102,7 +121,7 @@ func forBatch(ctx context.Context, r *weirv1.CheckRequest) *batchedCheck {
 
 // gather lets further checks join a batch. A stream costs both sides far more CPU than a check in it,
 // so a busy client waits for the previous batch.
-func (b *batchingClient) gather(previous <-chan struct{}) {
+func (b *batcher) gather(previous <-chan struct{}) {
 	if b.waiting.Load() >= busyChecks && b.streams.working.Load() {
 		select {
 		case <-previous:
@@ -113,32 +132,37 @@ func (b *batchingClient) gather(previous <-chan struct{}) {
 }
 
 // flush sends the pending checks.
-func (b *batchingClient) flush(ctx context.Context, deadline time.Time) {
+func (b *batcher) flush(ctx context.Context, timeout time.Duration) {
 	b.mu.Lock()
 	pending := b.pending
 	b.pending = nil
 	b.mu.Unlock()
-	if len(pending) == 1 || !b.streams.usable(ctx) {
+
+	// A lone check costs less without a stream, but takes a connection for itself.
+	lone := len(pending) == 1 && b.waiting.Load() < busyChecks
+	if lone || !b.streams.usable(ctx) {
 		for _, c := range pending {
 			c.finish(nil, errSendAlone)
 		}
 		return
 	}
 	for checks := range slices.Chunk(pending, maxBatchChecks) {
-		go b.send(ctx, checks, deadline)
+		go b.send(ctx, checks, timeout)
 	}
 }
 
-func (b *batchingClient) send(ctx context.Context, checks []*batchedCheck, deadline time.Time) {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
+func (b *batcher) send(ctx context.Context, checks []*batchedCheck, timeout time.Duration) {
 	open := make(map[uint64]*batchedCheck, len(checks))
+	encoded := make([][]byte, len(checks))
 	for i, c := range checks {
 		open[uint64(i)] = c
+		encoded[i] = c.encoded
 	}
 
+	ctx, cancel := forCheck(ctx, time.Now().Add(timeout))
+	defer cancel()
 	err := background.Try(func() error {
-		return b.streams.client.call(ctx, batchOf(checks), func(r *weirv1.CheckResult) {
+		return b.streams.client.call(ctx, BatchOf(&weirv1.CheckBatchRequest{}, encoded), func(r *weirv1.CheckResult) {
 			if c := open[r.GetCheck()]; c != nil {
 				delete(open, r.GetCheck())
 				c.finish(r.GetResponse(), errorOf(r))
@@ -164,15 +188,10 @@ func errorOf(r *weirv1.CheckResult) error {
 	switch {
 	case r.GetError() == "":
 		return nil
-	case refusesUncharged(code):
+	case refusesUncharged(code): // a single call finds another node, or says why the check is invalid
 		return errSendAlone
 	}
 	return connect.NewError(code, errors.New(r.GetError()))
-}
-
-// refusesUncharged reports a code that a node sends before it charges. A single call then finds another node, or the invalid check.
-func refusesUncharged(code connect.Code) bool {
-	return code == connect.CodeUnavailable || code == connect.CodeResourceExhausted || code == connect.CodeInvalidArgument
 }
 
 func (c *batchedCheck) finish(response *weirv1.CheckResponse, err error) {
