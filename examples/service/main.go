@@ -83,7 +83,7 @@ func export(w http.ResponseWriter, r *http.Request) {
 	defer func() {
 		used := middleware.Cost{Units: map[string]int64{"rows": sent}}
 		if err := middleware.Settle(ctx, used); err != nil {
-			slog.Warn("the estimate stays charged", "error", err)
+			slog.Warn("the true cost is not charged yet", "error", err)
 		}
 	}()
 
