@@ -29,7 +29,10 @@ def until(condition: Callable[[], object]) -> None:
 
 
 class FakeNode(ThreadingHTTPServer):
-    """Records calls, and answers each method with its entry in `replies`."""
+    """Records calls, and answers each method with its entry in `replies`.
+
+    Without an entry, Finish succeeds, and each of its checks is recorded as a Release, Refund or Settle.
+    """
 
     request_queue_size = 256
 
@@ -63,8 +66,14 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_error(505)
             return
         answering = self.server.answering  # a test may replace it for later calls
-        status, reply = self.server.replies.get(method, (200, {}))
-        self.server.calls.append((method, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
+        given = self.server.replies.get(method)
+        status, reply = given or (200, {})
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if method == "Finish" and not given:
+            self.server.calls += [(_effect(check), check) for check in message["checks"]]
+            reply = {"results": [{} for _ in message["checks"]]}
+        else:
+            self.server.calls.append((method, message))
         self.server.timeouts_ms.append(int(self.headers["Connect-Timeout-Ms"]))
         self.server.connections.add(self.client_address)
         answering.wait()
@@ -74,6 +83,10 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
+
+
+def _effect(check: dict) -> str:
+    return "Release" if "holder" in check else "Refund" if "refund" in check else "Settle"
 
 
 def _serve() -> Iterator[FakeNode]:

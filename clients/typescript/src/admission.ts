@@ -3,7 +3,7 @@
 import { Proxies } from "./address.js";
 import { addKeys, describe, lookAlikes, type HttpRequest } from "./attributes.js";
 import { CrowdedOutError } from "./backlog.js";
-import { asText, type AttributesInput } from "./charge.js";
+import { asText, type AttributesInput, type Portion } from "./charge.js";
 import { IN_TURN, NO_HOLDER, type Weir } from "./client.js";
 import { InvalidRequestError, WeirError } from "./errors.js";
 import { addressHeadersOf, Mount } from "./mounts.js";
@@ -13,12 +13,6 @@ import { Origins } from "./origins.js";
 import { crowdedOut, invalid, refusalOf, rendered, type Problem, type Refusal, type Rendering } from "./refusal.js";
 import type { Result } from "./result.js";
 import { STAGE_ATTRIBUTE, validateStage, type Stage } from "./stages.js";
-
-/**
- * With "quotas", the request is not billed, and rate limits stay charged.
- * With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged.
- */
-export type Portion = "all" | "quotas" | "units";
 
 export interface MiddlewareOptions<R> {
   /**
@@ -69,14 +63,10 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
     if (result.error || result.charge.corrected) return;
     try {
       const portion: unknown = await options.refund?.(request, status);
-      if (portion === "all") {
-        await weir.refund(result);
-      } else if (portion === "quotas") {
-        await weir.refund(result, { quotasOnly: true });
-      } else if (portion === "units") {
-        if (!options.costs) throw new InvalidRequestError('refund returned "units"; set the option costs too');
-        const units = Object.keys(result.charge.costs ?? {});
-        if (units.length > 0) await weir.settle(result, { costs: Object.fromEntries(units.map((unit) => [unit, 0])) });
+      if (portion === "units" && !options.costs) throw new InvalidRequestError('refund returned "units"; set the option costs too');
+
+      if (portion === "all" || portion === "quotas" || portion === "units") {
+        await weir.giveBack(result, portion);
       } else if (portion) {
         throw new InvalidRequestError(`refund returned ${JSON.stringify(portion)}; return "all", "quotas", "units" or undefined`);
       }

@@ -5,6 +5,7 @@
 
 import { RefusedError, type Answer, type Attempt } from "./channel.js";
 import { InvalidRequestError } from "./errors.js";
+import { INVALID_ARGUMENT } from "./wire.js";
 
 /** A byte of flags and the length precede each message. */
 const PREFIX_BYTES = 5;
@@ -14,7 +15,6 @@ const MAX_LENGTH = 100_000;
 /** A batch has the shortest timeout of its checks, which is at least this part of each. */
 const MIN_TIMEOUT_SHARE = 0.9;
 
-const INVALID_ARGUMENT = 3;
 /** The HTTP status and the name that a unary call gives a code. */
 const REFUSALS: Record<number, [number, string]> = { 4: [504, "deadline_exceeded"], 8: [429, "resource_exhausted"], 14: [503, "unavailable"] };
 

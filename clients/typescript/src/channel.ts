@@ -29,6 +29,7 @@ export interface Channel {
 
 export const LIMITER = "weir.v1.LimiterService";
 export const CHECK = `${LIMITER}/Check`;
+export const FINISH = "weir.app.v1.FinishService/Finish";
 
 /** Shorter than the idle timeout of common proxies, whose close would race with the next call. */
 export const IDLE_MS = 4000;
@@ -43,6 +44,16 @@ export class RefusedError extends Error {
     readonly detail: string,
   ) {
     super(`HTTP ${status} ${code}: ${detail}`);
+  }
+}
+
+/** An answer that is not in the form of Weir's API. */
+export class ForeignAnswerError extends Error {
+  constructor(
+    readonly status: number,
+    text: string,
+  ) {
+    super(`HTTP ${status} is not from Weir's API; check the scheme and port: ${JSON.stringify(text.slice(0, 100))}`);
   }
 }
 
@@ -70,9 +81,7 @@ export function deliver(attempt: Attempt, status: number, text: string): void {
 }
 
 function decode(status: number, text: string): Answer {
-  if (!text.startsWith("{")) {
-    throw new Error(`HTTP ${status} is not from Weir's API; check the scheme and port: ${JSON.stringify(text.slice(0, 100))}`);
-  }
+  if (!text.startsWith("{")) throw new ForeignAnswerError(status, text);
   const body = JSON.parse(text) as Answer;
   if (body.code === "invalid_argument") throw new InvalidRequestError(String(body.message));
   if (status !== 200) throw new RefusedError(status, String(body.code), String(body.message));

@@ -27,6 +27,12 @@ export interface Cost {
   costs?: Readonly<Record<string, number>> | undefined;
 }
 
+/**
+ * With "quotas", the request is not billed, and rate limits stay charged.
+ * With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged.
+ */
+export type Portion = "all" | "quotas" | "units";
+
 export interface Charge {
   attributes: Record<string, string>;
   cost: number;
@@ -36,6 +42,20 @@ export interface Charge {
   response?: CheckResponse;
   corrected?: boolean;
   look?: boolean;
+}
+
+/** One check in a call of Finish. It frees slots or corrects a charge, but never both. */
+export interface FinishedCheck {
+  attributes: Record<string, string>;
+  holder?: string;
+  requestId?: string;
+  checkedAtMs?: string | undefined;
+  receipt?: string | undefined;
+  estimate?: number;
+  estimates?: Cost["costs"];
+  cost?: number;
+  costs?: Cost["costs"];
+  refund?: "REFUND_SCOPE_ALL" | "REFUND_SCOPE_QUOTAS";
 }
 
 const MAX_COST = 2 ** 40;
@@ -76,15 +96,41 @@ export function leaseMs({ response }: Charge): number {
   return Number(response?.leaseMs ?? DEFAULT_LEASE_MS);
 }
 
-export function slotsMessage({ attributes, id }: Charge): object {
+export function slotsMessage({ attributes, id }: Charge): FinishedCheck {
   return { attributes, holder: id };
 }
 
-export function refundMessage({ attributes, id, cost, costs, response }: Charge): object {
-  return { attributes, requestId: id, cost, costs, checkedAtMs: response?.checkedAtMs, receipt: response?.receipt };
+function correctionOf({ attributes, id, response }: Charge): FinishedCheck {
+  return { attributes, requestId: id, checkedAtMs: response?.checkedAtMs, receipt: response?.receipt };
 }
 
-export function settleMessage(charge: Charge, used: Cost): object {
+export function refundInFinish(charge: Charge, quotasOnly = false): FinishedCheck {
+  return { ...correctionOf(charge), estimate: charge.cost, estimates: charge.costs, refund: quotasOnly ? "REFUND_SCOPE_QUOTAS" : "REFUND_SCOPE_ALL" };
+}
+
+/** Returns undefined if the check took nothing of that portion. */
+export function portionInFinish(charge: Charge, portion: Portion): FinishedCheck | undefined {
+  if (portion === "all") return refundInFinish(charge);
+  if (portion === "quotas") return charge.response?.receipt ? refundInFinish(charge, true) : undefined;
+
+  const free = Object.keys(charge.costs ?? {}).map((unit) => [unit, 0] as const);
+  return free.length > 0 ? settleMessage(charge, { costs: Object.fromEntries(free) }) : undefined;
+}
+
+export function isRelease(check: FinishedCheck): boolean {
+  return check.holder !== undefined;
+}
+
+/** Returns the single call that does the work of a check of Finish. Only that call lists the corrections. */
+export function asOlderCall(check: FinishedCheck): ["Release" | "Settle" | "Refund", object] {
+  if (isRelease(check)) return ["Release", check];
+  if (!check.refund) return ["Settle", check];
+
+  const { estimate, estimates, refund, ...common } = check;
+  return ["Refund", { ...common, cost: estimate, costs: estimates, ...(refund === "REFUND_SCOPE_QUOTAS" && { quotasOnly: true }) }];
+}
+
+export function settleMessage(charge: Charge, used: Cost): FinishedCheck {
   if (used.cost === undefined && used.costs === undefined) {
     throw new InvalidRequestError("settle needs the true cost; pass { cost } or { costs }");
   }
@@ -95,7 +141,7 @@ export function settleMessage(charge: Charge, used: Cost): object {
   const estimates = Object.fromEntries(
     Object.entries(costs).map(([unit, actual]) => [unit, charged(charge.costs?.[unit] ?? 0, actual)]),
   );
-  return { ...refundMessage(charge), cost, costs, estimate: charged(charge.cost, cost), estimates };
+  return { ...correctionOf(charge), cost, costs, estimate: charged(charge.cost, cost), estimates };
 }
 
 function validateCosts(cost: number, costs: Cost["costs"] = {}): void {

@@ -1,12 +1,15 @@
 import { CrowdedOutError } from "./backlog.js";
 import type { Fetch } from "./channel-fetch.js";
-import { newCharge, refundMessage, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
-import type { AttributesInput, Cost } from "./charge.js";
+import { asOlderCall, newCharge, portionInFinish, refundInFinish, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
+import type { AttributesInput, Cost, FinishedCheck, Portion } from "./charge.js";
 import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
+import { FinishQueue } from "./finish-queue.js";
+import { FinishSender } from "./finish-sender.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
+import { Permits } from "./permits.js";
 import { answered, readCorrections, unanswered, type Correction, type Result } from "./result.js";
-import { isNextEdge } from "./runtime.js";
+import { isNextEdge, sharesIo } from "./runtime.js";
 import { Transport } from "./transport.js";
 
 export interface WeirOptions {
@@ -60,8 +63,8 @@ export interface Slot {
   signal: AbortSignal;
 }
 
-/** Two attempts, each with several round trips between regions. */
-const CORRECTION_TIMEOUT_MS = 6000;
+/** Further calls of `settle` and `refund` wait, since each takes a connection or one of its streams. */
+const CORRECTIONS_IN_FLIGHT = 128;
 const CHECK_OPTIONS = ["cost", "costs", "requestId", "requireRemaining"] as const;
 const LOG_INTERVAL_MS = 10_000;
 const MAX_WAIT_MS = 86_400_000;
@@ -74,6 +77,8 @@ export class Weir {
   readonly #options: WeirOptions;
   readonly #timeoutMs: number;
   readonly #transport: Transport;
+  readonly #finishQueue: FinishQueue;
+  readonly #corrections = new Permits(sharesIo ? CORRECTIONS_IN_FLIGHT : Infinity);
   readonly #loggedAt = new Map<string, number>();
 
   /** @param urls The nodes, as a list or separated by commas. */
@@ -88,6 +93,8 @@ export class Weir {
       throw new TypeError(`autoRequestIds is ${JSON.stringify(options.autoRequestIds)}; use true or false`);
     }
     this.#transport = new Transport(new Nodes(urls, options.token, options.fetch), this.#timeoutMs);
+    const sender = new FinishSender(this.#transport, (warnings) => this.#logWarnings(warnings));
+    this.#finishQueue = new FinishQueue(sender, (consequence, error) => this.report(consequence, error));
     if (isNextEdge) console.warn(EDGE_WARNING);
   }
 
@@ -162,12 +169,12 @@ export class Weir {
    */
   async settle(result: Result, used: Cost): Promise<Correction[]> {
     rejectUnknown(used, ["cost", "costs"]);
-    return this.#correct(result, "Settle", settleMessage(result.charge, used));
+    return this.#correct(result, settleMessage(result.charge, used));
   }
 
   /**
    * Returns what a check was charged, under the same conditions as `settle`.
-   * With `quotasOnly`, rate limits stay charged. A node up to 0.11.0 refuses that.
+   * With `quotasOnly`, rate limits stay charged.
    */
   async refund(result: Result, options: { quotasOnly?: boolean } = {}): Promise<Correction[]> {
     rejectUnknown(options, ["quotasOnly"]);
@@ -175,16 +182,17 @@ export class Weir {
     const withoutQuota = options.quotasOnly && !charge.look && !charge.response?.receipt;
     if (allowed && (error || withoutQuota)) return [];
 
-    return this.#correct(result, "Refund", { ...refundMessage(charge), ...(options.quotasOnly && { quotasOnly: true }) });
+    return this.#correct(result, refundInFinish(charge, options.quotasOnly));
   }
 
-  /** Frees the concurrency slots that `check` or `acquire` took, if any. */
-  async release(result: Result): Promise<void> {
-    const { charge } = result;
-    if (renewalIntervalMs(charge) === undefined) return;
-    await this.#transport
-      .call("Release", slotsMessage(charge))
-      .catch((error: unknown) => this.report("slot stays taken until its lease ends", error));
+  /** Frees the concurrency slots that `check` or `acquire` took, if any. A failure is reported and retried. */
+  async release({ charge }: Result): Promise<void> {
+    if (renewalIntervalMs(charge) !== undefined) await this.#finishQueue.finish(slotsMessage(charge));
+  }
+
+  /** Waits up to 5 s for the releases and refunds that are queued, and reports those that it then drops. Call it at shutdown. */
+  async close(): Promise<void> {
+    await this.#finishQueue.flush();
   }
 
   /** @internal Renews a check's slots, if it has any, until the returned function releases them. */
@@ -194,9 +202,13 @@ export class Weir {
     return stop && (() => (released ??= stop().then(() => this.release(result))));
   }
 
-  /** @internal Refunds a check whose work never began. */
-  async abandon(result: Result): Promise<void> {
-    await this.refund(result).catch((error: unknown) => this.report("abandoned check stays charged", error));
+  /** @internal Queues a refund whose outcome no caller needs, and waits for its first attempt. */
+  async giveBack({ error, charge }: Result, portion: Portion): Promise<void> {
+    const check = error || charge.corrected ? undefined : portionInFinish(charge, portion);
+    if (!check) return;
+
+    charge.corrected = true;
+    await this.#finishQueue.finish(check);
   }
 
   /** @internal */
@@ -238,18 +250,18 @@ export class Weir {
     await stop?.();
     if (signal?.aborted) {
       await this.release(result);
-      await this.abandon(result);
+      await this.giveBack(result, "all");
       signal.throwIfAborted();
     }
   }
 
-  async #correct({ allowed, charge }: Result, method: "Settle" | "Refund", message: object): Promise<Correction[]> {
+  async #correct({ allowed, charge }: Result, correction: FinishedCheck): Promise<Correction[]> {
     if (charge.look) throw new InvalidRequestError("a look costs nothing; correct only checks");
     if (!allowed) throw new InvalidRequestError("the check was denied and cost nothing; correct only allowed checks");
     if (charge.corrected) throw new InvalidRequestError("the check is already settled or refunded");
     charge.corrected = true;
     try {
-      const response = await this.#transport.call(method, message, Math.max(this.#timeoutMs, CORRECTION_TIMEOUT_MS));
+      const response = await this.#corrections.run(() => this.#transport.call(...asOlderCall(correction), true));
       this.#logWarnings(response.warnings);
       return readCorrections(response);
     } catch (error) {

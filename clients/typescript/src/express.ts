@@ -178,7 +178,7 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
       if (request.socket.destroyed || response.headersSent) {
         // The request ended during the check. Its handler must not run without a slot, and so
         // cannot settle the estimate.
-        await Promise.all([outcome.release(), weir.abandon(resultOf(request))]);
+        await Promise.all([outcome.release(), weir.giveBack(resultOf(request), "all")]);
         return false;
       }
       releaseAtEnd(request, response, outcome.release);

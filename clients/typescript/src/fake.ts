@@ -1,6 +1,6 @@
 // A client for an application's own tests. Only the node is fake, so input is validated and results are built as usual.
 
-import { asText, type AttributesInput } from "./charge.js";
+import { asOlderCall, asText, type AttributesInput, type FinishedCheck } from "./charge.js";
 import { Weir, type WeirOptions } from "./client.js";
 import { rejectUnknown } from "./options.js";
 import type { Reason } from "./result.js";
@@ -28,6 +28,8 @@ interface Rule extends Required<DenyOptions> {
   match: Record<string, string>;
 }
 
+type Reply = Pick<Response, "status" | "text">;
+
 const REASONS = ["rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"];
 const ADMITTED: CheckResponse = { allowed: true, decisions: [{ policy: "fake", allowed: true, unlimited: true }], receipt: "fake" };
 
@@ -41,7 +43,7 @@ export class FakeWeir extends Weir {
   /** @param options `failClosed` decides the checks of a simulated outage. Here its default is true. */
   constructor(options: Pick<WeirOptions, "failClosed" | "onError"> = {}) {
     rejectUnknown(options, ["failClosed", "onError"]);
-    super("weir.invalid", { failClosed: true, ...options, fetch: (url, init) => Promise.resolve(this.#answer(url, init.body as string)) });
+    super("weir.invalid", { failClosed: true, ...options, fetch: (url, init) => Promise.resolve(this.#answer(url.slice(url.lastIndexOf("/") + 1), JSON.parse(init.body as string) as object)) });
   }
 
   /** Denies the checks that have all attributes of `match`, or else every check. The latest denial that matches applies. */
@@ -60,9 +62,14 @@ export class FakeWeir extends Weir {
     this.#rules = [];
   }
 
-  #answer(url: string, body: string) {
-    const method = url.slice(url.lastIndexOf("/") + 1);
-    const { attributes = {}, cost = 1, costs = {}, quotasOnly, look } = JSON.parse(body) as Partial<Recorded> & { look?: true };
+  #answer(method: string, message: object): Reply {
+    if (method === "Finish") {
+      const { checks } = message as { checks: FinishedCheck[] };
+      for (const check of checks) this.#answer(...asOlderCall(check));
+      return reply(200, { results: checks.map(() => ({})) });
+    }
+
+    const { attributes = {}, cost = 1, costs = {}, quotasOnly, look } = message as Partial<Recorded> & { look?: true };
     const records = { Check: this.checks, Settle: this.settlements, Refund: this.refunds }[method];
     if (!look) records?.push({ attributes, cost, costs, ...(quotasOnly && { quotasOnly }) });
     if (method !== "Check") return reply(200, {});
@@ -74,7 +81,7 @@ export class FakeWeir extends Weir {
   }
 }
 
-function reply(status: number, body: object): Pick<Response, "status" | "text"> {
+function reply(status: number, body: object): Reply {
   return { status, text: () => Promise.resolve(JSON.stringify(body)) };
 }
 

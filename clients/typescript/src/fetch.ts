@@ -62,10 +62,11 @@ export function withRateLimit<Rest extends unknown[]>(
         return addHeaders(request, new Response(body, response), headers);
       }
 
+      const released = release && waitBriefly(release(), context);
       if ((release ?? refund) && passesToRoute(response)) mount.warn(PROXY_PROBLEM, PROXY_REMEDY);
       else if (refund && response.status >= 200) await refund(response.status);
 
-      if (release) await waitBriefly(release(), context);
+      await released;
       return addHeaders(request, response, headers);
     } catch (error) {
       if (release) await waitBriefly(release(), context);

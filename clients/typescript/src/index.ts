@@ -1,6 +1,6 @@
-export type { MiddlewareOptions, Portion } from "./admission.js";
+export type { MiddlewareOptions } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
-export type { Attributes, AttributesInput, Cost } from "./charge.js";
+export type { Attributes, AttributesInput, Cost, Portion } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
 export type { AddedKey, Balance, Customer, DailyUsage, Deletion, Grant, LimitBalance, Override, PendingChange, PeriodUsage, Usage, Withdrawal } from "./customer.js";
 export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, NotFoundError, UnavailableError, WeirError } from "./errors.js";

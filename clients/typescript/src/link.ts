@@ -7,7 +7,7 @@ import type { LookupFunction } from "node:net";
 import { fetchChannel, type Fetch } from "./channel-fetch.js";
 import { http1Channel } from "./channel-http1.js";
 import { Http2Channel } from "./channel-http2.js";
-import { LIMITER, type Answer, type Attempt, type Call, type Channel, type Headers } from "./channel.js";
+import { FINISH, LIMITER, type Answer, type Attempt, type Call, type Channel, type Headers } from "./channel.js";
 import { atMost, LoopClock, type Clock } from "./clock.js";
 import { watchForMocks } from "./mocks.js";
 import { lookupEnds, rememberingLookup } from "./resolver.js";
@@ -53,7 +53,8 @@ export class Link {
     if (this.#answers < ANSWERS_BEFORE_PROBE && this.#mayBeMocked?.()) return post(this.#fetch, call, clock);
 
     const fetchesByName = this.#lookup && this.#channel === this.#fetch && !this.#mayBeMocked?.();
-    if (this.#builtin && fetchesByName && call.procedure.startsWith(LIMITER)) return this.#postByName(this.#builtin, call, clock);
+    const isForNode = call.procedure.startsWith(LIMITER) || call.procedure === FINISH;
+    if (this.#builtin && fetchesByName && isForNode) return this.#postByName(this.#builtin, call, clock);
     return post(this.#channel, call, clock);
   }
 

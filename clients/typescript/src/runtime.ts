@@ -20,4 +20,14 @@ export function onExit(listener: () => void): void {
   process?.once?.("exit", listener);
 }
 
+/** Calls a listener whenever the process is about to end for lack of work. */
+export function onIdle(listener: () => void): void {
+  process?.on?.("beforeExit", listener);
+}
+
+/** Lets the process end while a timer is set. Outside Node.js, a timer is a number. */
+export function unref(timer: number | { unref?(): unknown }): void {
+  if (typeof timer === "object") timer.unref?.();
+}
+
 export type Builtin = NodeJS.Process["getBuiltinModule"];

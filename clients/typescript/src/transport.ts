@@ -1,7 +1,7 @@
 // One call and its attempts.
 
 import { Backlog, type Caller, type Outcome } from "./backlog.js";
-import { ConnectionLostError, isWrongScheme, LIMITER, RefusedError } from "./channel.js";
+import { ConnectionLostError, FINISH, ForeignAnswerError, isWrongScheme, LIMITER, RefusedError } from "./channel.js";
 import { LoopClock, wallClock, type Clock } from "./clock.js";
 import { InvalidRequestError, UnavailableError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
@@ -13,6 +13,10 @@ const MAX_MESSAGE_LENGTH = 2 ** 18;
 const BREAKER_OPEN = "all nodes keep failing, so the circuit breaker is open";
 /** The codes with which a node refuses a check before charging it. */
 const UNCHARGED = ["unavailable", "resource_exhausted", "unauthenticated", "permission_denied"];
+/** How an older node answers Finish, or a proxy that passes on only the calls it knows. */
+const NO_SUCH_CALL = [404, 501, 403];
+/** Two attempts, each with several round trips between regions. */
+const CORRECTION_TIMEOUT_MS = 6000;
 
 /** The fields of a message that decide whether it can be sent twice. */
 interface Message {
@@ -38,9 +42,11 @@ export class Transport {
     this.#backlog = sharesIo ? new Backlog(this.#loopClock, timeoutMs) : undefined;
   }
 
-  async call<M extends keyof Responses>(method: M, message: object, timeoutMs = this.#timeoutMs): Promise<Responses[M]> {
-    // The middleware makes these calls too. If a stalled event loop timed them out, the circuit breaker would open.
-    const clock = method === "Renew" || method === "Release" ? this.#loopClock : wallClock;
+  /** @param corrects Whether the call settles or refunds, which takes longer. */
+  async call<M extends keyof Responses>(method: M, message: object, corrects = false): Promise<Responses[M]> {
+    const timeoutMs = corrects ? Math.max(this.#timeoutMs, CORRECTION_TIMEOUT_MS) : this.#timeoutMs;
+    // The middleware makes these calls too, and a stalled event loop must not time them out.
+    const clock = ["Renew", "Release", "Finish"].includes(method) ? this.#loopClock : wallClock;
     return this.#tryNodes(method, message, encode(message), timeoutMs, clock);
   }
 
@@ -74,13 +80,14 @@ export class Transport {
       repeatable = true;
     }
 
+    const procedure = method === "Finish" ? FINISH : `${LIMITER}/${method}`;
     const failures: string[] = [];
     let declined = false;
     for (const node of nodes) {
       const ms = Math.min(deadline - clock.now(), repeatable && node !== nodes.at(-1) ? timeoutMs / 2 : timeoutMs);
       if (ms < timeoutMs / 20) break; // too short to blame a node for
       try {
-        const response = await node.link.post({ procedure: `${LIMITER}/${method}`, body, timeoutMs: Math.ceil(ms) }, clock);
+        const response = await node.link.post({ procedure, body, timeoutMs: Math.ceil(ms) }, clock);
         if (method === "Check" && typeof response.allowed !== "boolean") {
           throw new Error("the answer holds no decision; check that the URL is that of a node");
         }
@@ -89,8 +96,11 @@ export class Transport {
         return response as Responses[M];
       } catch (error) {
         if (error instanceof InvalidRequestError) throw error;
+        if (method === "Finish" && isUnknownCall(error)) return {} as Responses[M];
         // Overload and a correction that another region failed must not open the circuit breaker for checks.
+        // Nor must the retries of Finish, which would keep it open after the node has returned.
         if (error instanceof RefusedError && (method !== "Check" || error.status === 429)) declined = true;
+        else if (method === "Finish") node.link.reset();
         else if (node.failures === 0 || !(error instanceof ConnectionLostError)) node.failed();
         failures.push(`${node.url}: ${rootCause(error)}`);
         if (!repeatable && !chargedNothing(error)) break;
@@ -107,6 +117,10 @@ function encode(message: object): string {
     throw new InvalidRequestError(`the attributes exceed ${MAX_MESSAGE_LENGTH} characters; send a hash of long values`);
   }
   return body;
+}
+
+function isUnknownCall(error: unknown): boolean {
+  return (error instanceof RefusedError || error instanceof ForeignAnswerError) && NO_SUCH_CALL.includes(error.status);
 }
 
 /** Whether the node refused a check, or no connection was opened. */

@@ -40,10 +40,20 @@ export interface CorrectionResponse {
   warnings?: string[];
 }
 
+/** The code of a result in a batch that must not be sent again. */
+export const INVALID_ARGUMENT = 3;
+
+export interface FinishResult {
+  error?: string;
+  code?: number;
+  warnings?: string[];
+}
+
 export interface Responses {
   Check: CheckResponse;
   Settle: CorrectionResponse;
   Refund: CorrectionResponse;
   Renew: { held: boolean };
-  Release: object;
+  Release: { warnings?: never };
+  Finish: { results?: FinishResult[] };
 }

@@ -34,8 +34,8 @@ for (const [name, app, start, end] of [
   test(`${name} ends after the release, or after 50 ms`, { timeout: PATIENT_MS }, async (t) => {
     const releases: (() => void)[] = [];
     const fetch = async (url: string) => {
-      if (url.endsWith("Release")) await new Promise<void>((resolve) => releases.push(resolve));
-      return Response.json({ allowed: true, holder: "h" });
+      if (url.endsWith("Finish")) await new Promise<void>((resolve) => releases.push(resolve));
+      return Response.json({ allowed: true, holder: "h", results: [{}] });
     };
     const answerReleases = () => releases.splice(0).map((answer) => answer());
     t.after(answerReleases);

@@ -14,7 +14,7 @@ import { getRequestListener } from "@hono/node-server";
 import { rateLimit, Weir, withRateLimit } from "@weirhq/client";
 import express from "express";
 import { Hono } from "hono";
-import { FakeNodes, listen, PATIENT_MS, until } from "./support.js";
+import { FakeNodes, finishedCalls, listen, PATIENT_MS, until } from "./support.js";
 
 const ALLOWED = { allowed: true };
 const SLOT = { allowed: true, holder: "h" };
@@ -22,10 +22,11 @@ const SLOT = { allowed: true, holder: "h" };
 /** Returns a client whose calls take several turns of the event loop, and the finished ones. */
 function slowClient() {
   const answered: string[] = [];
-  const fetch = async (url: string) => {
+  const fetch = async (url: string, init: RequestInit) => {
     for (let turn = 0; turn < 10; turn++) await setImmediate();
-    answered.push(url.slice(url.lastIndexOf("/") + 1));
-    return Response.json(SLOT);
+    const finished = finishedCalls(url, init).map(({ method }) => method);
+    answered.push(...(finished.length > 0 ? finished : [url.slice(url.lastIndexOf("/") + 1)]));
+    return Response.json({ ...SLOT, results: finished.map(() => ({})) });
   };
   return { weir: new Weir("a.invalid", { fetch, timeoutMs: PATIENT_MS }), answered };
 }

@@ -17,7 +17,15 @@ export interface Reply {
   body: unknown;
 }
 
-/** Records calls, and answers each with the entry in `replies` for its host or its method. */
+/** Returns the checks in a call of Finish, each named by its effect. Other calls have none. */
+export function finishedCalls(url: string, init: RequestInit): { method: string; message: Record<string, unknown> }[] {
+  if (!url.endsWith("/weir.app.v1.FinishService/Finish")) return [];
+
+  const { checks } = JSON.parse(init.body as string) as { checks: Record<string, unknown>[] };
+  return checks.map((message) => ({ method: message.holder ? "Release" : message.refund ? "Refund" : "Settle", message }));
+}
+
+/** Records calls, and answers each with the entry in `replies` for its host or its method. Without one, Finish is recorded by its checks. */
 export class FakeNodes {
   readonly calls: { host: string; method: string; message: Record<string, unknown> }[] = [];
   readonly timeoutsMs: number[] = [];
@@ -33,9 +41,13 @@ export class FakeNodes {
     const fetch = (url: string, init: RequestInit) => {
       const host = new URL(url).host;
       const method = url.slice(url.lastIndexOf("/") + 1);
-      this.calls.push({ host, method, message: JSON.parse(init.body as string) as Record<string, unknown> });
+      const reply = this.replies[host] ?? this.replies[method];
+      const finished = reply ? [] : finishedCalls(url, init);
+      const calls = finished.length > 0 ? finished : [{ method, message: JSON.parse(init.body as string) as Record<string, unknown> }];
+      this.calls.push(...calls.map((call) => ({ host, ...call })));
       this.timeoutsMs.push(Number(new Headers(init.headers).get("connect-timeout-ms")));
-      const { status, body } = this.replies[host] ?? this.replies[method] ?? { body: { allowed: true, held: true } };
+
+      const { status, body } = reply ?? { body: { allowed: true, held: true, results: finished.map(() => ({})) } };
       return Promise.resolve(Response.json(body, { status }));
     };
     return new Weir(urls, { timeoutMs: PATIENT_MS, fetch, onError: (error) => this.errors.push(error), ...options });

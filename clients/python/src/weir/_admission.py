@@ -2,12 +2,11 @@
 
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
 
 from . import _progress
 from ._client import Client
-from ._portion import Portion, free_units, refundable
-from ._result import Result
+from ._portion import Portion, refundable
+from ._result import Result, Slot
 
 
 class Admission:
@@ -25,9 +24,12 @@ class Admission:
         self._result = result
         self._refund = refund
         self._has_costs = has_costs
-        self._slots = ExitStack()
-        self._slots.enter_context(client._holding(result))
-        self._freeing: threading.Thread | None = None
+
+        self._ended = threading.Event()
+        self._keeper: threading.Thread | None = None
+        if result._holds_slots:
+            self._keeper = threading.Thread(target=self._keep_slots, name="weir-slots", daemon=True)
+            self._keeper.start()
 
     def stream(self, body: Iterable[bytes]) -> Iterator[bytes]:
         """Pass a body on, and free the slots before its last chunk or the server's terminator."""
@@ -46,23 +48,20 @@ class Admission:
 
     def free_slots(self) -> None:
         """Begin the release, and wait briefly for it."""
-        if self._result._holds_slots and not self._freeing:
-            self._freeing = threading.Thread(target=self._slots.pop_all().close, name="weir-release", daemon=True)
-            self._freeing.start()
-            self._freeing.join(_progress.HOLD_BACK)
+        if self._keeper and not self._ended.is_set():
+            self._ended.set()
+            self._keeper.join(_progress.HOLD_BACK)
 
     def close(self) -> None:
-        self._slots.close()
-        if self._freeing:
-            self._freeing.join()
+        if self._keeper:
+            self._ended.set()
+            self._keeper.join()
         if self._refund and self.progress.status and refundable(self._result):
-            self._give_back(self._refund(self.progress.status))
+            self._client._give_back(self._result, self._refund(self.progress.status), has_costs=self._has_costs)
 
-    def _give_back(self, portion: Portion | None) -> None:
-        with self._client._reporting("request stays charged"):
-            if portion == "all":
-                self._client.refund(self._result)
-            elif portion == "quotas":
-                self._client.refund(self._result, quotas_only=True)
-            elif portion and (costs := free_units(self._result, portion, has_costs=self._has_costs)):
-                self._client.settle(self._result, costs=costs)
+    def _keep_slots(self) -> None:
+        """One thread does both, because a renewal after the release would take the slots again."""
+        try:
+            self._client._renew_until(Slot(self._result), self._ended)
+        finally:
+            self._client.release(self._result)

@@ -9,7 +9,7 @@ from typing import Any, TypeAlias, TypeVar
 from . import _progress
 from ._async_client import AsyncClient
 from ._origins import NO_CORS, Access
-from ._portion import Portion, free_units, refundable
+from ._portion import Portion, refundable
 from ._result import Result
 
 # These are the types that frameworks declare, so narrower ones would not fit them.
@@ -126,14 +126,8 @@ class AsyncAdmission:
 
 
 async def _give_back(client: AsyncClient, result: Result, refund: _Refund, status: int, *, has_costs: bool) -> None:
-    portion = await resolve(refund(status)) if refundable(result) else None
-    with client._reporting("request stays charged"):
-        if portion == "all":
-            await client.refund(result)
-        elif portion == "quotas":
-            await client.refund(result, quotas_only=True)
-        elif portion and (costs := free_units(result, portion, has_costs=has_costs)):
-            await client.settle(result, costs=costs)
+    if refundable(result):
+        await client._give_back(result, await resolve(refund(status)), has_costs=has_costs)
 
 
 async def resolve(value: T | Awaitable[T]) -> T:

@@ -10,13 +10,15 @@ from . import _wire
 from ._async_call import AsyncCall
 from ._async_transport import AsyncTransport
 from ._backlog import Caller
-from ._base import BaseClient, InTurn, Patience, queued
+from ._base import CORRECTIONS_IN_FLIGHT, BaseClient, InTurn, Patience, queued
 from ._call import Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK, LoopClock
 from ._errors import InvalidRequestError, UnavailableError
+from ._finisher import AsyncFinisher
 from ._gate import AsyncGate
 from ._nodes import Node
+from ._portion import Portion, claim_refund
 from ._result import Attributes, Correction, Result, Slot, read_result
 
 
@@ -27,8 +29,10 @@ class _LoopState:
     transports: dict[Node, AsyncTransport]
     clock: LoopClock
     gate: AsyncGate
+    finisher: AsyncFinisher
+    corrections: asyncio.Semaphore
     background: set[asyncio.Task[object]] = field(default_factory=set)
-    """Corrections and releases, which go on if their caller is cancelled."""
+    """Work that goes on if its caller is cancelled."""
 
 
 class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
@@ -115,7 +119,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
     async def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
 
-        With `quotas_only`, rate limits stay charged. A node up to 0.11.0 refuses that.
+        With `quotas_only`, rate limits stay charged.
         """
         if message := result._charge.refund(quotas_only=quotas_only):
             return await self._correct(result, "Refund", message)
@@ -123,12 +127,12 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
             return []
 
     async def release(self, result: Result) -> None:
-        """Free the concurrency slots that `check` or `acquire` took, if any."""
+        """Free the concurrency slots that `check` or `acquire` took, if any. A failure is reported and retried."""
         if result._charge.renewal_interval:
-            await self._shielded(self._release(result._charge))
+            await self._state().finisher.finish(result._charge.slots())
 
     async def aclose(self) -> None:
-        """Wait for the calls of cancelled tasks, and close the idle connections."""
+        """Wait for cancelled tasks' calls and up to 5 s for queued releases and refunds, and close idle connections."""
         await asyncio.shield(self._close())
 
     async def __aenter__(self) -> Self:
@@ -141,6 +145,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         state = self._state()
         while state.background:
             await asyncio.wait(state.background)
+        await state.finisher.flush()
 
         for transport in state.transports.values():
             await transport.aclose()
@@ -169,7 +174,8 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
 
         async def send() -> list[Correction]:
             with correcting:
-                return self._corrected(await self._call(method, message))
+                async with self._state().corrections:
+                    return self._corrected(await self._call(method, message))
 
         task = asyncio.create_task(send())
         self._track(task)
@@ -187,9 +193,11 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
                 raise UnavailableError("the event loop ended during a correction; await client.aclose() at shutdown")
             correction.result()
 
-    async def _release(self, charge: Charge) -> None:
-        with self._reporting("slot stays taken until its lease ends"):
-            await self._call("Release", charge.slots())
+    async def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
+        """Queue a refund whose outcome no caller needs, and wait for its first attempt."""
+        with self._reporting("request stays charged"):
+            if check := claim_refund(result, portion, has_costs=has_costs):
+                await self._state().finisher.finish(check)
 
     def _check(self, charge: Charge, message: Message, request_id: str | None) -> Awaitable[Result]:
         if request_id:  # a retry with this id would share the slots
@@ -220,8 +228,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
 
     async def _abandon(self, result: Result) -> None:
         await self.release(result)
-        with self._reporting("abandoned check stays charged"):
-            await self.refund(result)
+        await self._give_back(result, "all")
 
     async def _await_turn(self, result: Result) -> None:
         try:
@@ -274,7 +281,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         call = self._new_call(method, message)
         state = self._state()
         # Renewals and releases run beside slow handlers too, and their timeouts would open the circuit breaker.
-        clock = state.clock if queued.get() or method in ("Renew", "Release") else WALL_CLOCK
+        clock = state.clock if queued.get() or method in ("Renew", "Release", "Finish") else WALL_CLOCK
         batch = queued.get() and method == "Check"
         return AsyncCall(call, call.attempts(self._nodes.order(), clock), state.transports, batch=batch)
 
@@ -285,7 +292,13 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         for other in list(self._states):  # test clients start a loop for each request
             if other.is_closed():
                 self._states.pop(other, None)
-        transports = {node: AsyncTransport(endpoint) for node, endpoint in self._endpoints.items()}
+
         clock = LoopClock(self._timeout)
-        state = self._states[loop] = _LoopState(transports, clock, AsyncGate(self._nodes, self._timeout, clock))
+        state = self._states[loop] = _LoopState(
+            {node: AsyncTransport(endpoint) for node, endpoint in self._endpoints.items()},
+            clock,
+            AsyncGate(self._nodes, self._timeout, clock),
+            AsyncFinisher(self._new_finish_queue(), self._call),
+            asyncio.Semaphore(CORRECTIONS_IN_FLIGHT),
+        )
         return state

@@ -10,14 +10,15 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Generic, TypeVar
+from typing import Generic, TypeVar, cast
 
 from . import _wire
 from ._backlog import BacklogFullError
 from ._call import Call, Method
-from ._charge import Charge, Message
+from ._charge import Charge, Message, is_release
 from ._clock import Deadline
 from ._errors import DeniedError, InvalidRequestError, UnavailableError, WeirError
+from ._finish_queue import FinishQueue
 from ._http import Endpoint
 from ._nodes import Nodes
 from ._result import Attributes, Correction, Result, Slot, as_sent, read_correction, read_result
@@ -34,6 +35,8 @@ _LOG_INTERVAL = 10.0
 _CORRECTION_TIMEOUT = 6.0
 """Two attempts, each with several round trips between regions."""
 _MAX_WAIT = 86_400
+CORRECTIONS_IN_FLIGHT = 128
+"""Further calls of `settle` and `refund` wait, since each takes a connection."""
 
 
 class BaseClient(Generic[Owner, State]):
@@ -83,8 +86,13 @@ class BaseClient(Generic[Owner, State]):
         self._states: dict[Owner, State] = {}
 
     def _new_call(self, method: Method, message: Message) -> Call:
-        timeout = max(self._timeout, _CORRECTION_TIMEOUT) if method in ("Settle", "Refund") else self._timeout
-        return Call(method, message, timeout)
+        corrects = method in ("Settle", "Refund")
+        if method == "Finish":
+            corrects = not is_release(cast(list[Message], message["checks"])[0])
+        return Call(method, message, max(self._timeout, _CORRECTION_TIMEOUT) if corrects else self._timeout)
+
+    def _new_finish_queue(self) -> FinishQueue:
+        return FinishQueue(self._report, self._log_warnings)
 
     def _new_check(
         self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, request_id: str | None = None

@@ -11,7 +11,7 @@ from ._clock import Clock, Deadline
 from ._errors import InvalidRequestError, UnavailableError
 from ._nodes import BREAKER_OPEN, Node
 
-Method = Literal["Check", "Settle", "Refund", "Renew", "Release"]
+Method = Literal["Check", "Settle", "Refund", "Renew", "Release", "Finish"]
 
 ATTEMPT_ERRORS = (OSError, UnavailableError)
 """The errors after which another node is tried."""
@@ -21,6 +21,9 @@ _MAX_MESSAGE = 1 << 18
 
 _UNCHARGED = ("unavailable", "resource_exhausted", "unauthenticated", "permission_denied")
 """The codes with which a node refuses a check before charging it."""
+
+_NO_SUCH_CALL = (HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.FORBIDDEN)
+"""How an older node answers Finish, or a proxy that passes on only the calls it knows."""
 
 _EXPECTS_TLS = b"Client sent an HTTP request to an HTTPS server"
 """How a node's TLS listener answers plain text, without reading the request."""
@@ -59,6 +62,9 @@ class Call:
             yield node, Deadline(seconds, clock)
 
     def read(self, node: Node, status: int, body: bytes | _wire.Response) -> _wire.Response:
+        if self.method == "Finish" and status in _NO_SUCH_CALL:
+            return {}
+
         response = _decode(status, body) if isinstance(body, bytes) else body
         if response.get("code") == "invalid_argument":
             raise InvalidRequestError(response.get("message"))
@@ -74,7 +80,8 @@ class Call:
         alive = isinstance(error, _RefusedError) and (
             self.method != "Check" or error.status == HTTPStatus.TOO_MANY_REQUESTS
         )
-        if not alive and not isinstance(error, SharedError):
+        # Nor must the retries of Finish, which would keep it open after the node has returned.
+        if not alive and not isinstance(error, SharedError) and self.method != "Finish":
             node.failed()
         self._maybe_charged = not _charged_nothing(error)
         self._failures.append(f"{node.url}: {str(error) or type(error).__name__}")

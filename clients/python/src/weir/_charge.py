@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Literal
 
 from . import _wire
 from ._errors import InvalidRequestError
@@ -10,6 +11,8 @@ from ._pickling import loads_older_pickles
 
 Message = dict[str, object]
 
+_REFUND_QUOTAS = "REFUND_SCOPE_QUOTAS"
+_REFUND_ALL = "REFUND_SCOPE_ALL"
 _MAX_COST = 1 << 40
 _DEFAULT_LEASE_MS = 30_000  # older nodes do not report the lease
 _RENEWALS_PER_LEASE = 3  # so that one may fail
@@ -62,6 +65,15 @@ class Charge:
             return None
         return self._correction(self.cost, self.costs) | ({"quotasOnly": True} if quotas_only else {})
 
+    def refund_in_finish(self, *, quotas_only: bool = False) -> Message | None:
+        """Return `refund` as a check of Finish. `slots` and `settlement` are such checks already."""
+        check = self.refund(quotas_only=quotas_only)
+        if check:
+            check["estimate"] = check.pop("cost")
+            check["estimates"] = check.pop("costs")
+            check["refund"] = _REFUND_QUOTAS if check.pop("quotasOnly", False) else _REFUND_ALL
+        return check
+
     def _correction(self, cost: int, costs: Mapping[str, int]) -> Message:
         echoed = {name: value for name, value in (self.response or {}).items() if name in ("checkedAtMs", "receipt")}
         return {"attributes": self.attributes, "requestId": self.id, "cost": cost, "costs": dict(costs), **echoed}
@@ -81,6 +93,26 @@ class Charge:
         except BaseException:
             self.corrected = False
             raise
+
+
+def is_release(check: Message) -> bool:
+    """Whether a check of Finish frees slots. The client's other checks correct a charge, and none does both."""
+    return "holder" in check
+
+
+def as_older_call(check: Message) -> tuple[Literal["Release", "Settle", "Refund"], Message]:
+    """Return the call that does the work of a check of Finish on a node up to 0.12.0."""
+    if is_release(check):
+        return "Release", check
+    if "refund" not in check:
+        return "Settle", check
+
+    refund = dict(check)
+    refund["cost"] = refund.pop("estimate")
+    refund["costs"] = refund.pop("estimates")
+    if refund.pop("refund") == _REFUND_QUOTAS:
+        refund["quotasOnly"] = True
+    return "Refund", refund
 
 
 def _validate_costs(cost: int, costs: Mapping[str, int]) -> None:

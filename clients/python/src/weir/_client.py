@@ -10,13 +10,15 @@ from typing import Self
 
 from . import _wire
 from ._backlog import Caller
-from ._base import BaseClient, InTurn, Patience, queued
+from ._base import CORRECTIONS_IN_FLIGHT, BaseClient, InTurn, Patience, queued
 from ._call import ATTEMPT_ERRORS, Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK
 from ._errors import InvalidRequestError, UnavailableError
+from ._finisher import Finisher
 from ._gate import Gate
 from ._nodes import Node
+from ._portion import Portion, claim_refund
 from ._result import Attributes, Correction, Result, Slot, read_result
 from ._transport import Transport
 
@@ -27,6 +29,8 @@ class _ProcessState:
 
     transports: dict[Node, Transport]
     gate: Gate
+    finisher: Finisher
+    corrections: threading.Semaphore
 
 
 class Client(BaseClient[int, _ProcessState]):
@@ -89,7 +93,7 @@ class Client(BaseClient[int, _ProcessState]):
             except InvalidRequestError:
                 raise
             except BaseException:  # a signal or a job's time limit; the answer is lost, but it may have taken slots
-                self._release(charge)
+                self._state().finisher.finish(charge.slots())
                 raise
             if result:
                 if result.wait:
@@ -113,25 +117,27 @@ class Client(BaseClient[int, _ProcessState]):
         A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
         """
         with result._charge.correcting(result.allowed):
-            return self._corrected(self._call("Settle", result._charge.settlement(cost, costs or {})))
+            return self._correct("Settle", result._charge.settlement(cost, costs or {}))
 
     def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
 
-        With `quotas_only`, rate limits stay charged. A node up to 0.11.0 refuses that.
+        With `quotas_only`, rate limits stay charged.
         """
         with result._charge.correcting(result.allowed):
             message = result._charge.refund(quotas_only=quotas_only)
-            return self._corrected(self._call("Refund", message)) if message else []
+            return self._correct("Refund", message) if message else []
 
     def release(self, result: Result) -> None:
-        """Free the concurrency slots that `check` or `acquire` took, if any."""
+        """Free the concurrency slots that `check` or `acquire` took, if any. A failure is reported and retried."""
         if result._charge.renewal_interval:
-            self._release(result._charge)
+            self._state().finisher.finish(result._charge.slots())
 
     def close(self) -> None:
-        """Close the idle connections."""
-        for transport in self._state().transports.values():
+        """Wait up to 5 s for the releases and refunds that are queued, and close the idle connections."""
+        state = self._state()
+        state.finisher.flush()
+        for transport in state.transports.values():
             transport.close()
 
     def __enter__(self) -> Self:
@@ -146,9 +152,15 @@ class Client(BaseClient[int, _ProcessState]):
         except UnavailableError as error:
             return self._unanswered(charge, error)
 
-    def _release(self, charge: Charge) -> None:
-        with self._reporting("slot stays taken until its lease ends"):
-            self._call("Release", charge.slots())
+    def _correct(self, method: Method, message: Message) -> list[Correction]:
+        with self._state().corrections:
+            return self._corrected(self._call(method, message))
+
+    def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
+        """Queue a refund whose outcome no caller needs, and wait for its first attempt."""
+        with self._reporting("request stays charged"):
+            if check := claim_refund(result, portion, has_costs=has_costs):
+                self._state().finisher.finish(check)
 
     def _await_turn(self, result: Result) -> None:
         try:
@@ -156,8 +168,7 @@ class Client(BaseClient[int, _ProcessState]):
                 time.sleep(result.wait)
         except BaseException:
             self.release(result)
-            with self._reporting("abandoned check stays charged"):
-                self.refund(result)
+            self._give_back(result, "all")
             raise
 
     @contextmanager
@@ -170,24 +181,25 @@ class Client(BaseClient[int, _ProcessState]):
 
     @contextmanager
     def _renewing(self, result: Result) -> Iterator[Slot]:
-        slot, interval = Slot(result), result._charge.renewal_interval
-        if interval is None:
+        slot = Slot(result)
+        if not result._holds_slots:
             yield slot
             return
+
         ended = threading.Event()
-
-        def renew() -> None:
-            while not ended.wait(interval):
-                with self._reporting("slot not renewed"):
-                    self._renewed(slot, self._call("Renew", result._charge.slots()))
-
-        renewer = threading.Thread(target=renew, name="weir-renew", daemon=True)
+        renewer = threading.Thread(target=self._renew_until, args=(slot, ended), name="weir-renew", daemon=True)
         renewer.start()
         try:
             yield slot
         finally:
             ended.set()
             renewer.join()  # a renewal after the release would take the slots again
+
+    def _renew_until(self, slot: Slot, ended: threading.Event) -> None:
+        charge = slot.result._charge
+        while not ended.wait(charge.renewal_interval):
+            with self._reporting("slot not renewed"):
+                self._renewed(slot, self._call("Renew", charge.slots()))
 
     def _call(self, method: Method, message: Message) -> _wire.Response:
         call = self._new_call(method, message)
@@ -203,5 +215,10 @@ class Client(BaseClient[int, _ProcessState]):
     def _state(self) -> _ProcessState:
         if state := self._states.get(os.getpid()):
             return state
-        transports = {node: Transport(endpoint) for node, endpoint in self._endpoints.items()}
-        return self._states.setdefault(os.getpid(), _ProcessState(transports, Gate(self._nodes, self._timeout)))
+        state = _ProcessState(
+            {node: Transport(endpoint) for node, endpoint in self._endpoints.items()},
+            Gate(self._nodes, self._timeout),
+            Finisher(self._new_finish_queue(), self._call),
+            threading.Semaphore(CORRECTIONS_IN_FLIGHT),
+        )
+        return self._states.setdefault(os.getpid(), state)

@@ -25,7 +25,7 @@ class Endpoint:
     """Where a node listens, and the part of a request that never changes."""
 
     def __init__(self, node_url: str, headers: Mapping[str, str], tls: ssl.SSLContext) -> None:
-        url = httpx.URL(f"{node_url}/weir.v1.LimiterService/")
+        url = httpx.URL(f"{node_url}/")
         self.tls = tls if url.scheme == "https" else None
         self.host = url.raw_host.decode()
         self.port = (443 if self.tls else 80) if url.port is None else url.port
@@ -34,8 +34,9 @@ class Endpoint:
 
     def request(self, method: str, body: bytes, timeout_ms: int) -> bytes:
         kind = "connect+json" if method == "CheckStream" else "json"
+        service = "weir.app.v1.FinishService" if method == "Finish" else "weir.v1.LimiterService"
         return (
-            f"POST {self._path}{method} HTTP/1.1\r\n{self._headers}Content-Type: application/{kind}\r\n"
+            f"POST {self._path}{service}/{method} HTTP/1.1\r\n{self._headers}Content-Type: application/{kind}\r\n"
             f"Connect-Timeout-Ms: {timeout_ms}\r\nContent-Length: {len(body)}\r\n\r\n"
         ).encode() + body
 

@@ -2,6 +2,7 @@
 
 from typing import Literal
 
+from ._charge import Message
 from ._errors import InvalidRequestError
 from ._result import Result
 
@@ -16,10 +17,22 @@ def refundable(result: Result) -> bool:
     return not result.error and not result._charge.corrected
 
 
-def free_units(result: Result, portion: Portion, *, has_costs: bool) -> dict[str, int]:
-    """Return the costs to settle for a portion other than "all" and "quotas"."""
-    if portion != "units":
+def claim_refund(result: Result, portion: Portion | None, *, has_costs: bool) -> Message | None:
+    """Return the check of Finish that gives a portion back, if any. The result then counts as corrected."""
+    if not portion or not refundable(result):
+        return None
+
+    charge = result._charge
+    if portion in ("all", "quotas"):
+        check = charge.refund_in_finish(quotas_only=portion == "quotas")
+    elif portion != "units":
         raise InvalidRequestError(f'refund returned {portion!r}; return "all", "quotas", "units" or None')
-    if not has_costs:
+    elif not has_costs:
         raise InvalidRequestError('refund returned "units"; set the option costs too')
-    return dict.fromkeys(result._charge.costs, 0)
+    elif charge.costs:
+        check = charge.settlement(None, dict.fromkeys(charge.costs, 0))
+    else:
+        return None
+
+    charge.corrected = True
+    return check

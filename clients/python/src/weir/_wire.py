@@ -41,6 +41,12 @@ class Correction(TypedDict, total=False):
     repeated: bool
 
 
+class FinishResult(TypedDict, total=False):
+    error: str
+    code: int
+    warnings: list[str]
+
+
 class Response(TypedDict, total=False):
     """The fields of all the responses that the client reads."""
 
@@ -58,6 +64,8 @@ class Response(TypedDict, total=False):
     warnings: list[str]
     # Settle and Refund
     corrections: list[Correction]
+    # Finish
+    results: list[FinishResult]
     # Renew
     held: bool
     # Errors

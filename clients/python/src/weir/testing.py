@@ -10,7 +10,7 @@ from . import _wire
 from ._async_client import AsyncClient, _LoopState
 from ._base import BaseClient, Owner, State
 from ._call import Method
-from ._charge import Charge, Message
+from ._charge import Charge, Message, as_older_call
 from ._client import Client, _ProcessState
 from ._errors import UnavailableError
 from ._result import Attributes, Result
@@ -89,6 +89,12 @@ class _Fake(BaseClient[Owner, State]):
         self._rules.clear()
 
     def _answer(self, method: Method, message: Message) -> _wire.Response:
+        if method == "Finish":
+            checks = cast(list[Message], message["checks"])
+            for check in checks:
+                self._answer(*as_older_call(check))
+            return {"results": [{} for _ in checks]}
+
         self._new_call(method, message)  # refuses what the real client refuses
         attributes = cast(Attributes, message["attributes"])
         records = {"Check": self.checks, "Settle": self.settlements, "Refund": self.refunds}

@@ -4,7 +4,7 @@ import type * as Was from "./dist/index.js";
 
 // Private members let only the constructor make a Weir, so the one that a program passes to the middleware has the later methods too.
 declare module "./dist/client.js" {
-  interface Weir extends Pick<Is.Weir, "look" | "checkInTurn"> {}
+  interface Weir extends Pick<Is.Weir, "look" | "checkInTurn" | "close"> {}
 }
 
 type Fits<_From extends To, To> = true;

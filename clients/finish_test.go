@@ -1,0 +1,188 @@
+//go:build interop
+
+package clients_test
+
+import (
+	"crypto/rand"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+const (
+	// crowd is the number of requests that end together. Each reserves 10 tokens.
+	crowd = 2000
+	// No lease ends during a test, so only a release frees a slot.
+	crowdPolicies = `x-common: &common { key: apiKey, onStoreFailure: closed }
+policies:
+  - { <<: *common, id: bill, unit: tokens, algorithm: quota, period: lifetime, limit: 1000000 }
+  - { <<: *common, id: slots, match: { route: /fail }, algorithm: concurrency, limit: 5000, lease: 1h }`
+)
+
+func TestInteropManyRequestsEndTogether(t *testing.T) {
+	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, crowdPolicies)[0]
+
+	for name, start := range map[string]middlewareApp{
+		"ASGI":    gatedPythonApp("uvicorn gated_app:asgi --lifespan off --no-access-log --port $PORT"),
+		"WSGI":    gatedPythonApp("gunicorn gated_app:wsgi -k gevent --worker-connections 5000 --bind 127.0.0.1:$PORT"),
+		"Express": nodeJSApp("gated.mjs"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			relay := startCountingRelay(t, node.Addr)
+			app := start(t, securedRegion{nodes: []*harness.Server{{URL: relay.url}}})
+
+			t.Run("costs are billed on a bounded number of connections", func(t *testing.T) {
+				c := gather(t, app, node, "/cost")
+				relay.opened.Store(0)
+
+				assert.Equal(t, crowd, c.end(t).served)
+				c.awaitUse(t, map[string]int64{"bill": 3 * crowd})
+				assert.Less(t, relay.opened.Load(), int64(2*128), "128 are in flight, and some that fall idle are opened again")
+			})
+
+			t.Run("failures are refunded and their slots freed on a few connections", func(t *testing.T) {
+				c := gather(t, app, node, "/fail")
+				c.awaitUse(t, map[string]int64{"bill": 10 * crowd, "slots": crowd})
+				relay.opened.Store(0)
+
+				c.end(t)
+				c.awaitUse(t, map[string]int64{"bill": 0, "slots": 0})
+				assert.LessOrEqual(t, relay.opened.Load(), int64(10))
+			})
+
+			t.Run("while the node restarts, they share their retries", func(t *testing.T) {
+				c := gather(t, app, node, "/fail")
+				node.Stop()
+				c.end(t)
+
+				// Each of two lanes pauses for half a second or more, and then makes two attempts.
+				relay.opened.Store(0)
+				began := time.Now()
+				require.Eventually(t, func() bool { return relay.opened.Load() >= 12 }, time.Minute, 10*time.Millisecond)
+				assert.Less(t, float64(relay.opened.Load()), 20+8*time.Since(began).Seconds())
+
+				require.NoError(t, node.Start())
+				require.NoError(t, node.AwaitReady(t.Context()))
+				c.awaitUse(t, map[string]int64{"bill": 0, "slots": 0})
+			})
+		})
+	}
+}
+
+func gatedPythonApp(command string) middlewareApp {
+	return func(t *testing.T, region securedRegion) string {
+		t.Helper()
+		port := strconv.Itoa(testenv.Port(t))
+		guide.Serve(t, shell(t, workspace(t, "python/tests/apps"), command, "WEIR="+region.nodes[0].URL, "PORT="+port), "127.0.0.1:"+port)
+		return "127.0.0.1:" + port
+	}
+}
+
+// gathering is a crowd of one customer's requests, which wait in their handlers.
+type gathering struct {
+	app     string
+	node    *harness.Server
+	check   map[string]string
+	replies []reply
+	replied sync.WaitGroup
+}
+
+func gather(t *testing.T, app string, node *harness.Server, path string) *gathering {
+	t.Helper()
+	key := rand.Text()
+	g := &gathering{app: app, node: node, replies: make([]reply, crowd)}
+	g.check = map[string]string{"route": "GET " + path, "apiKey": headers.HashAPIKey(key)}
+
+	for i, c := range unusedConnections(t, app, crowd) {
+		g.replied.Go(func() { g.replies[i] = c.get(path, key) })
+	}
+	require.Eventually(t, func() bool {
+		return strings.HasPrefix(curl(t, app+"/waiting/"+strconv.Itoa(crowd)), "200")
+	}, time.Minute, 200*time.Millisecond)
+	return g
+}
+
+// end lets all handlers go on, and waits for their responses.
+func (g *gathering) end(t *testing.T) tally {
+	t.Helper()
+	curl(t, g.app+"/open")
+	g.replied.Wait()
+
+	for _, r := range g.replies {
+		require.NoError(t, r.err)
+		require.True(t, r.decided)
+	}
+	return tallyOf(g.replies, 0)
+}
+
+// awaitUse waits until the customer has used so much of each policy.
+func (g *gathering) awaitUse(t *testing.T, want map[string]int64) {
+	t.Helper()
+	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, g.node.URL)
+
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		look, err := client.Check(t.Context(), &weirv1.CheckRequest{Attributes: g.check, Look: true})
+		require.NoError(c, err)
+
+		used := map[string]int64{}
+		for _, d := range look.GetDecisions() {
+			used[d.GetPolicy()] = d.GetLimit() - d.GetRemaining()
+		}
+		assert.Equal(c, want, used)
+	}, time.Minute, 50*time.Millisecond)
+}
+
+// countingRelay passes connections on to a node, or closes them while it is down.
+type countingRelay struct {
+	url    string
+	opened atomic.Int64
+}
+
+func startCountingRelay(t *testing.T, node string) *countingRelay {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+
+	pass := func(near net.Conn) {
+		defer near.Close()
+		far, err := new(net.Dialer).DialContext(t.Context(), "tcp", node)
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(far, near)
+			_ = far.Close()
+		}()
+		_, _ = io.Copy(near, far)
+	}
+
+	r := &countingRelay{url: "http://" + listener.Addr().String()}
+	go func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			r.opened.Add(1)
+			go pass(near)
+		}
+	}()
+	return r
+}

@@ -1,0 +1,256 @@
+"""The releases and refunds that wait to be sent with Finish. It does no I/O; see _finisher.
+
+Releases and refunds have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
+while it has few calls in flight, and otherwise gathers a batch. Failed entries share one retry in each lane.
+"""
+
+import json
+import math
+import random
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from . import _wire
+from ._call import Method
+from ._charge import Message, as_older_call, is_release
+from ._errors import InvalidRequestError, UnavailableError, WeirError
+
+MAX_BYTES = 16 << 20
+"""The memory of each lane."""
+_ENTRY_OVERHEAD = 1024
+"""What an entry takes beyond the size of its JSON."""
+_BATCH_ENTRIES = 250
+_BATCH_BYTES = 100_000
+"""A busy node may refuse larger messages."""
+_BATCHES_IN_FLIGHT = 4
+_OLDER_CALLS_IN_FLIGHT = 32
+
+_RETRY_PAUSE = 1.0
+_RETRY_FOR = 300
+"""Half the time for which nodes recognise a repeat."""
+_OLDER_CALLS_FOR = 60
+"""Seconds until Finish is tried again after a node lacked it."""
+_INVALID_ARGUMENT = 3
+
+Outcome = _wire.Response | BaseException
+
+
+@dataclass(eq=False, slots=True)
+class _Entry:
+    check: Message
+    size: int
+    expires: float
+    """On the wall clock, which also counts the time in which a serverless process is frozen."""
+    wake: Callable[[], None] | None
+
+
+@dataclass(eq=False, slots=True)
+class _Lane:
+    name: str
+    loss: str
+    """The consequence of a dropped entry."""
+    held: set[_Entry] = field(default_factory=set)
+    """The entries that are new, failed or in flight."""
+    size: int = 0
+    new: deque[_Entry] = field(default_factory=deque)
+    in_flight: int = 0
+    """Calls with new entries."""
+    failed: deque[_Entry] = field(default_factory=deque)
+    retrying: bool = False
+    pauses: bool = True
+    """False while retries get through."""
+
+    def remove(self, entry: _Entry) -> None:
+        self.held.remove(entry)
+        self.size -= entry.size + _ENTRY_OVERHEAD
+
+
+@dataclass(eq=False, slots=True)
+class Batch:
+    lane: _Lane
+    entries: list[_Entry]
+    as_older_call: bool
+    is_retry: bool = False
+    pause: float = 0
+    """Seconds to wait before sending."""
+
+
+class FinishQueue:
+    """Every batch that `add` or `take` returns must be passed to `record`."""
+
+    def __init__(self, report: Callable[[str, WeirError], None], warn: Callable[[_wire.Response], None]) -> None:
+        self._report = report
+        self._warn = warn
+        self._releases = _Lane("releases", "slot stays taken until its lease ends")
+        self._refunds = _Lane("refunds", "request stays charged")
+        self._older_calls_until = -math.inf
+        self._changed = threading.Condition()
+
+    def add(self, check: Message, wake: Callable[[], None]) -> Batch | None:
+        """Queue a check, and return a batch if its lane can send. `wake` is called when its first attempt ends."""
+        lane = self._releases if is_release(check) else self._refunds
+        entry = _Entry(check, len(json.dumps(check)), time.time() + _RETRY_FOR, wake)
+        with self._changed:
+            if lane.size + entry.size + _ENTRY_OVERHEAD <= MAX_BYTES:
+                lane.size += entry.size + _ENTRY_OVERHEAD
+                lane.held.add(entry)
+                lane.new.append(entry)
+                return self._take_new(lane)
+
+        self._dropped(lane, [entry], "the queue is full")
+        return None
+
+    def take(self) -> Batch | None:
+        """Return a further batch that can be sent."""
+        with self._changed:
+            for lane in self._releases, self._refunds:
+                if batch := self._take_new(lane) or self._take_failed(lane):
+                    return batch
+        return None
+
+    def request(self, batch: Batch) -> tuple[Method, Message] | None:
+        """Return the call for a batch whose pause is over, unless none of its entries is left."""
+        lane = batch.lane
+        now = time.time()
+        with self._changed:
+            expired = [entry for entry in batch.entries if entry in lane.held and entry.expires <= now]
+            for entry in expired:
+                lane.remove(entry)
+            batch.entries = [entry for entry in batch.entries if entry in lane.held]
+        self._dropped(lane, expired, f"no node accepted them for {_RETRY_FOR} s")
+
+        if not batch.entries:
+            return None
+        if batch.as_older_call:
+            return as_older_call(batch.entries[0].check)
+        return "Finish", {"checks": [entry.check for entry in batch.entries]}
+
+    def record(self, batch: Batch, outcome: Outcome) -> None:
+        """End a batch with the response to its call, or with the error."""
+        errors = self._read(batch, outcome)
+        if errors is None:
+            self._return_for_older_calls(batch)
+            return
+
+        lane = batch.lane
+        with self._changed:
+            self._free_place(batch)
+            answered = {entry: error for entry, error in zip(batch.entries, errors, strict=True) if entry in lane.held}
+            failed = [entry for entry, error in answered.items() if isinstance(error, UnavailableError)]
+            for entry in answered.keys() - failed:
+                lane.remove(entry)
+
+            if batch.is_retry:
+                lane.pauses = bool(failed) and len(failed) == len(answered)
+            elif failed and isinstance(outcome, BaseException) and not batch.as_older_call:
+                failed += lane.new  # their callers must not wait for one timeout after another
+                lane.new.clear()
+            lane.failed += failed
+            lane.pauses = lane.pauses or not lane.failed
+            self._changed.notify_all()
+
+        try:
+            for error in answered.values():
+                if isinstance(error, InvalidRequestError):
+                    self._report(lane.loss, error)
+            if failed and not batch.is_retry:
+                self._report(
+                    "retrying", UnavailableError(f"{answered[failed[0]]}; {lane.name} to retry: {len(failed)}")
+                )
+        finally:
+            _wake([*batch.entries, *failed])
+
+    def wait_until_empty(self, timeout: float) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: not self._releases.held and not self._refunds.held, timeout)
+
+    def drop_all(self, reason: str) -> None:
+        for lane in self._releases, self._refunds:
+            with self._changed:
+                entries = list(lane.held)
+                for entry in entries:
+                    lane.remove(entry)
+                lane.new.clear()
+                lane.failed.clear()
+            self._dropped(lane, entries, reason)
+
+    def _take_new(self, lane: _Lane) -> Batch | None:
+        older = time.monotonic() < self._older_calls_until
+        if not lane.new or lane.in_flight >= (_OLDER_CALLS_IN_FLIGHT if older else _BATCHES_IN_FLIGHT):
+            return None
+
+        lane.in_flight += 1
+        return Batch(lane, _pop_batch(lane.new, older), older)
+
+    def _take_failed(self, lane: _Lane) -> Batch | None:
+        if not lane.failed or lane.retrying:
+            return None
+
+        lane.retrying = True
+        older = time.monotonic() < self._older_calls_until
+        pause = _RETRY_PAUSE * random.uniform(0.5, 1) if lane.pauses else 0
+        return Batch(lane, _pop_batch(lane.failed, older), older, is_retry=True, pause=pause)
+
+    def _free_place(self, batch: Batch) -> None:
+        if batch.is_retry:
+            batch.lane.retrying = False
+        else:
+            batch.lane.in_flight -= 1
+
+    def _return_for_older_calls(self, batch: Batch) -> None:
+        with self._changed:
+            self._older_calls_until = time.monotonic() + _OLDER_CALLS_FOR
+            self._free_place(batch)
+            source = batch.lane.failed if batch.is_retry else batch.lane.new
+            source.extendleft(reversed(batch.entries))
+
+    def _read(self, batch: Batch, outcome: Outcome) -> Sequence[WeirError | None] | None:
+        """Return the error of each entry, or None if the node has not understood Finish."""
+        if not batch.entries:
+            return []
+        if isinstance(outcome, InvalidRequestError):
+            return [outcome] if batch.as_older_call else None
+        if isinstance(outcome, BaseException):
+            return [UnavailableError(str(outcome) or type(outcome).__name__)] * len(batch.entries)
+        if batch.as_older_call:
+            self._warn(outcome)
+            return [None]
+
+        results = outcome.get("results", ())
+        if len(results) != len(batch.entries):
+            return None
+        self._warn({"warnings": list(dict.fromkeys(w for result in results for w in result.get("warnings", ())))})
+        return [_error_of(result) for result in results]
+
+    def _dropped(self, lane: _Lane, entries: Sequence[_Entry], reason: str) -> None:
+        try:
+            if entries:
+                self._report(lane.loss, UnavailableError(f"{reason}; {lane.name} dropped: {len(entries)}"))
+        finally:
+            _wake(entries)
+
+
+def _pop_batch(waiting: deque[_Entry], single: bool) -> list[_Entry]:
+    entries = [waiting.popleft()]
+    size = entries[0].size
+    while not single and waiting and len(entries) < _BATCH_ENTRIES and size + waiting[0].size <= _BATCH_BYTES:
+        size += waiting[0].size
+        entries.append(waiting.popleft())
+    return entries
+
+
+def _error_of(result: _wire.FinishResult) -> WeirError | None:
+    if "error" not in result:
+        return None
+    kind = InvalidRequestError if result.get("code") == _INVALID_ARGUMENT else UnavailableError
+    return kind(f"Finish failed: {result['error']}")
+
+
+def _wake(entries: Sequence[_Entry]) -> None:
+    for entry in entries:
+        if wake := entry.wake:
+            entry.wake = None
+            wake()

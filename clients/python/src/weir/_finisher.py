@@ -1,0 +1,117 @@
+"""Sending the batches of a FinishQueue, for threads and for tasks.
+
+`finish` returns when the check's first attempt has ended, since a serverless platform may freeze the process
+afterwards. Retries go on in the background.
+"""
+
+import asyncio
+import atexit
+import os
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from . import _wire
+from ._call import Method
+from ._charge import Message
+from ._clock import Deadline
+from ._errors import UnavailableError, WeirError
+from ._finish_queue import Batch, FinishQueue, Outcome
+
+FLUSH_TIMEOUT = 5.0
+_CLOSED = "the client closed before a node accepted them"
+
+
+class Finisher:
+    def __init__(self, queue: FinishQueue, call: Callable[[Method, Message], _wire.Response]) -> None:
+        self._queue = queue
+        self._call = call
+        self._pid = os.getpid()
+        self._flushes_at_exit = False
+
+    def finish(self, check: Message) -> None:
+        tried = threading.Event()
+        if batch := self._queue.add(check, tried.set):
+            self._send(batch)
+        tried.wait()
+
+    def flush(self) -> None:
+        if os.getpid() == self._pid:  # a forked process inherits the exit handlers, but not the threads
+            self._queue.wait_until_empty(FLUSH_TIMEOUT)
+            self._queue.drop_all(_CLOSED)
+
+    def _send(self, batch: Batch) -> None:
+        outcome: Outcome = UnavailableError("the call was interrupted")
+        try:
+            if batch.pause:
+                time.sleep(batch.pause)
+            if request := self._queue.request(batch):
+                outcome = self._call(*request)
+        except WeirError as error:
+            outcome = error
+        finally:
+            try:
+                self._queue.record(batch, outcome)
+            finally:
+                self._send_others()
+
+    def _send_others(self) -> None:
+        while batch := self._queue.take():
+            if not self._flushes_at_exit:
+                self._flushes_at_exit = True
+                atexit.register(self.flush)
+
+            try:
+                threading.Thread(target=self._send, args=(batch,), name="weir-finish", daemon=True).start()
+            except RuntimeError as error:  # at a limit on threads, or while the interpreter exits
+                self._queue.drop_all(str(error))
+                self._queue.record(batch, error)
+
+
+class AsyncFinisher:
+    def __init__(self, queue: FinishQueue, call: Callable[[Method, Message], Awaitable[_wire.Response]]) -> None:
+        self._queue = queue
+        self._call = call
+        self._tasks: set[asyncio.Task[Outcome]] = set()
+
+    async def finish(self, check: Message) -> None:
+        """The check stays queued if the caller is cancelled."""
+        tried = asyncio.Event()
+        if batch := self._queue.add(check, tried.set):
+            self._start(batch)
+        await tried.wait()
+
+    async def flush(self) -> None:
+        deadline = Deadline(FLUSH_TIMEOUT)
+        while self._tasks and deadline.left() > 0:
+            await asyncio.wait(self._tasks, timeout=deadline.left())
+
+        self._queue.drop_all(_CLOSED)
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+
+    def _start(self, batch: Batch) -> None:
+        task = asyncio.create_task(self._send(batch))
+        self._tasks.add(task)
+        task.add_done_callback(partial(self._record, batch))  # it also runs if the task never starts
+
+    async def _send(self, batch: Batch) -> Outcome:
+        if batch.pause:
+            await asyncio.sleep(batch.pause)
+        request = self._queue.request(batch)
+        return await self._call(*request) if request else {}
+
+    def _record(self, batch: Batch, task: asyncio.Task[Outcome]) -> None:
+        self._tasks.discard(task)
+        try:
+            if task.cancelled():
+                self._queue.drop_all("the event loop ended; await client.aclose() at shutdown")
+                self._queue.record(batch, asyncio.CancelledError())
+            else:
+                self._queue.record(batch, task.exception() or task.result())
+        finally:
+            while other := self._queue.take():
+                self._start(other)

@@ -1,0 +1,156 @@
+// The queue of releases and refunds. clients/finish_test.go plays it under load, against a real node.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test, type TestContext } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { promisify } from "node:util";
+import { FakeWeir, Weir, withRateLimit, type Portion } from "@weirhq/client";
+import { FakeNodes, finishedCalls, PATIENT_MS, times, until } from "./support.js";
+
+const SLOT = { allowed: true, holder: "h", leaseMs: "600000" };
+const DOWN = { status: 503, body: { code: "unavailable", message: "not ready" } };
+
+function serve(weir: Weir, portion: Portion): Promise<Response> {
+  const options = { peer: () => "", cost: () => 2, costs: () => ({ tokens: 9 }), refund: () => portion };
+  return withRateLimit(weir, () => new Response(), options)(new Request("http://app.invalid"));
+}
+
+/** Stops the time, and returns a function that lets seconds pass. */
+function stopTime(t: TestContext) {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  return async (seconds: number) => {
+    for (let i = 0; i < seconds; i++) {
+      t.mock.timers.tick(1000);
+      for (let turn = 0; turn < 5; turn++) await setImmediate();
+    }
+  };
+}
+
+test("failed releases share one retry, which opens no circuit breaker", async (t) => {
+  const pass = stopTime(t);
+  const fake = new FakeNodes({ Check: { body: SLOT }, Finish: { body: "a page of the load balancer" } });
+  const weir = fake.connect();
+  await Promise.all((await times(200, () => weir.check({}))).map((result) => weir.release(result)));
+  assert.match(String(fake.errors[0]), /releases to retry: 197$/);
+
+  fake.calls.length = 0;
+  await pass(10);
+  assert.deepEqual(fake.methods, Array<string>(20).fill("Finish"), "two attempts after each pause");
+  assert.equal((await weir.check({})).reason, "allowed");
+
+  delete fake.replies.Finish;
+  await pass(1);
+  assert.equal(fake.methods.filter((method) => method === "Release").length, 200);
+});
+
+for (const [code, name, retried] of [[14, "UnavailableError", true], [3, "InvalidRequestError", false]] as const) {
+  test(`a check that fails with ${name} is ${retried ? "" : "not "}retried`, async () => {
+    const fake = new FakeNodes({ Check: { body: SLOT }, Finish: { body: { results: [{ error: "no", code }] } } });
+    const weir = fake.connect();
+    await weir.release(await weir.check({}));
+    delete fake.replies.Finish;
+    await weir.close();
+
+    assert.deepEqual([fake.methods.includes("Release"), fake.errors.map((error) => error.name)], [retried, [name]]);
+  });
+}
+
+test("a slot does not wait behind slow refunds", async () => {
+  const slow: (() => void)[] = [];
+  let released = 0;
+  const fetch = async (url: string, init: RequestInit) => {
+    const calls = finishedCalls(url, init);
+    if (calls[0]?.method === "Refund") await new Promise<void>((resolve) => slow.push(resolve));
+    else released += calls.length;
+    return Response.json({ ...SLOT, results: calls.map(() => ({})) });
+  };
+  const weir = new Weir("a.invalid", { fetch, timeoutMs: PATIENT_MS });
+  const served = times(20, () => serve(weir, "all"));
+  await until(() => slow.length === 4);
+
+  await until(() => released === 20);
+  for (const answer of slow.splice(0)) answer();
+  await until(() => slow.length === 1);
+  slow[0]?.();
+  await served;
+});
+
+for (const refusal of [{ status: 404, body: "404 page not found" }, { status: 501, body: { code: "unimplemented" } }, { body: {} }]) {
+  test(`a node that answers Finish with ${refusal.status ?? "no results"} gets the three calls for a minute`, async (t) => {
+    const fake = new FakeNodes({ Check: { body: { ...SLOT, receipt: "opaque" } }, Finish: refusal });
+    const weir = fake.connect();
+    await weir.release(await weir.check({}));
+    assert.deepEqual(fake.methods, ["Check", "Finish", "Release"]);
+
+    fake.calls.length = 0;
+    await serve(weir, "quotas");
+    await serve(weir, "units");
+    await weir.close();
+    assert.deepEqual(fake.methods.sort(), ["Check", "Check", "Refund", "Release", "Release", "Settle"]);
+
+    const sent = (method: string) => fake.calls.find((call) => call.method === method)?.message;
+    const { attributes, holder } = sent("Check") ?? {};
+    assert.deepEqual(sent("Refund"), { attributes, requestId: holder, receipt: "opaque", cost: 2, costs: { tokens: 9 }, quotasOnly: true });
+    assert.deepEqual(sent("Release"), { attributes, holder });
+
+    const later = performance.now() + 60_000;
+    t.mock.method(performance, "now", () => later);
+    await weir.release(await weir.check({}));
+    assert.deepEqual([fake.methods.slice(-2), fake.errors], [["Finish", "Release"], []]);
+  });
+}
+
+test("what is dropped is reported", async (t) => {
+  const pass = stopTime(t);
+  const fake = new FakeNodes({ Check: { body: SLOT }, Finish: DOWN });
+  const weir = fake.connect();
+  const drops = () => fake.errors.splice(0).flatMap(({ message }) => (message.includes("dropped") ? [message] : []));
+
+  await weir.release(await weir.check({}));
+  await pass(299);
+  assert.deepEqual(drops(), []);
+  await pass(1);
+  assert.deepEqual(drops(), ["no node accepted them for 300 s; releases dropped: 1"]);
+
+  const large = await weir.check({ user: "x".repeat(2 ** 17) });
+  await times(127, () => weir.release(large));
+  assert.deepEqual(drops(), ["the queue is full; releases dropped: 1"]);
+
+  await Promise.all([weir.close(), pass(5)]);
+  assert.deepEqual(drops(), ["the client closed before a node accepted them; releases dropped: 126"]);
+});
+
+test("the fake records the middleware's refunds", async () => {
+  const weir = new FakeWeir();
+  await serve(weir, "quotas");
+  await serve(weir, "units");
+
+  const attributes = weir.checks[0]?.attributes;
+  assert.deepEqual(weir.refunds, [{ attributes, cost: 2, costs: { tokens: 9 }, quotasOnly: true }]);
+  assert.deepEqual(weir.settlements, [{ attributes, cost: 2, costs: { tokens: 0 } }]);
+});
+
+for (const [name, start, end, want] of [
+  ["a process that ends by itself flushes", "", "", /^released\n$/],
+  ["process.exit reports", "", "process.exit()", /dropped: 1\n$/],
+  ["a Worker's release includes its retries", "globalThis.WebSocketPair = 1; setInterval(() => {}, 1e6)", "process.exit()", /^released\n$/],
+] as const) {
+  test(name, async () => {
+    const program = `
+      ${start}
+      const { Weir } = await import("@weirhq/client");
+      let failures = 2;
+      const fetch = async (url) => {
+        if (url.endsWith("Check")) return Response.json(${JSON.stringify(SLOT)});
+        if (failures-- > 0) throw new Error("down");
+        console.log("released");
+        return Response.json({ results: [{}] });
+      };
+      const weir = new Weir("a.invalid", { fetch, onError: ({ message }) => message.includes("dropped") && console.log(message) });
+      await weir.release(await weir.check({}));
+      ${end}`;
+    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { timeout: PATIENT_MS });
+    assert.match(stdout, want);
+  });
+}
