@@ -8,7 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	rpcnode "github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -20,7 +24,12 @@ type correction struct {
 	quotasOnly bool // changes no bill
 	trueCost   int64
 	region, id string
+	// repeat is set by repeatCorrection.
+	repeat bool
 }
+
+// byFinish selects a third of the corrections, without a draw that would change the life. Their repeats are a Settle or Refund.
+func (c correction) byFinish() bool { return c.id != "" && !c.repeat && (c.cost+c.trueCost)%3 == 0 }
 
 func (c correction) String() string {
 	verb := fmt.Sprintf("settles %d to %d", c.cost, c.trueCost)
@@ -29,6 +38,9 @@ func (c correction) String() string {
 	}
 	if c.quotasOnly {
 		verb += " to quotas only"
+	}
+	if c.byFinish() {
+		verb += " by Finish"
 	}
 	return fmt.Sprintf("%s on %s %s (%s in %s at %s) %s in %s as %q",
 		c.tenant, c.plan, verb, c.result, c.call.region, c.at.UTC().Format("01-02 15:04:05"), c.by, c.region, c.id)
@@ -52,7 +64,14 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	var response interface{ GetCorrections() []*weirv1.Correction }
 	n := l.cluster.anyNode(c.region).service()
 	estimate, estimates := l.costs(c.cost)
-	if cost, costs := l.costs(c.trueCost); c.refund {
+	cost, costs := l.costs(c.trueCost)
+	if c.byFinish() {
+		return nil, l.sendFinish(n, c, &weirv1.FinishedCheck{
+			Attributes: attributes, Estimate: &estimate, Estimates: estimates, Cost: &cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+		})
+	}
+
+	if c.refund {
 		response, err = n.Refund(l.t.Context(), &weirv1.RefundRequest{
 			Attributes: attributes, Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 			QuotasOnly: c.quotasOnly,
@@ -67,6 +86,31 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 		changes[offerNamed(made.GetPolicy()).meter] += made.GetCharged() - made.GetRefunded()
 	}
 	return changes, err
+}
+
+// sendFinish reports no changes, so only the bills judge it.
+func (l *life) sendFinish(n rpc.Limiter, c correction, check *weirv1.FinishedCheck) error {
+	if c.refund {
+		check.Cost = nil
+		check.Costs = nil
+		check.Refund = weirv1.RefundScope_REFUND_SCOPE_ALL
+	}
+	if c.refund && c.quotasOnly {
+		check.Refund = weirv1.RefundScope_REFUND_SCOPE_QUOTAS
+	}
+
+	response, err := rpcnode.Service{Limiter: n}.Finish(l.t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
+	if err != nil {
+		return err
+	}
+	switch result := response.GetResults()[0]; codes.Code(result.GetCode()) {
+	case codes.OK:
+		return nil
+	case codes.InvalidArgument:
+		return fmt.Errorf("%w: %s", quota.ErrInvalid, result.GetError())
+	default:
+		return errors.New(result.GetError())
+	}
 }
 
 // planOf returns the plan under which a correction is made. The directory's current one replaces
@@ -140,7 +184,8 @@ func (l *life) correct(all ...correction) {
 			l.differs("the period has closed, but the correction is answered with %v", errs[i])
 		}
 	}
-	if maps.DeleteFunc(surplus, func(_ string, units int64) bool { return units == 0 }); len(surplus) > 0 {
+	maps.DeleteFunc(surplus, func(_ string, units int64) bool { return units == 0 })
+	if len(surplus) > 0 && !slices.ContainsFunc(all, correction.byFinish) {
 		l.differs("the corrections report %v, which is off by %v", answers, surplus)
 	}
 	time.Sleep(syncTime)
@@ -148,6 +193,7 @@ func (l *life) correct(all ...correction) {
 
 // repeatCorrection sends a correction whose id has been applied. It must change nothing.
 func (l *life) repeatCorrection(c correction) {
+	c.repeat = true
 	l.tell("%v again", c)
 	changes, err := l.sendCorrection(c)
 	if !errors.Is(err, quota.ErrInvalid) { // the period may have closed since
