@@ -300,7 +300,9 @@ type FinishResult struct {
 	// Code of the error, as Connect and gRPC number them. Send the check again, unless this is 3 (invalid_argument).
 	Code uint32 `protobuf:"varint,2,opt,name=code,proto3" json:"code,omitempty"`
 	// Warnings name input that had no effect.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Corrections has one element per policy that a true cost or a refund applies to.
+	Corrections   []*Correction `protobuf:"bytes,4,rep,name=corrections,proto3" json:"corrections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,11 +358,18 @@ func (x *FinishResult) GetWarnings() []string {
 	return nil
 }
 
+func (x *FinishResult) GetCorrections() []*Correction {
+	if x != nil {
+		return x.Corrections
+	}
+	return nil
+}
+
 var File_weir_v1_finish_proto protoreflect.FileDescriptor
 
 const file_weir_v1_finish_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/finish.proto\x12\aweir.v1\"?\n" +
+	"\x14weir/v1/finish.proto\x12\aweir.v1\x1a\x15weir/v1/limiter.proto\"?\n" +
 	"\rFinishRequest\x12.\n" +
 	"\x06checks\x18\x01 \x03(\v2\x16.weir.v1.FinishedCheckR\x06checks\"\xff\x04\n" +
 	"\rFinishedCheck\x12F\n" +
@@ -391,11 +400,12 @@ const file_weir_v1_finish_proto_rawDesc = "" +
 	"\t_estimateB\a\n" +
 	"\x05_cost\"A\n" +
 	"\x0eFinishResponse\x12/\n" +
-	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.FinishResultR\aresults\"T\n" +
+	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.FinishResultR\aresults\"\x8b\x01\n" +
 	"\fFinishResult\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\rR\x04code\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings*Z\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x125\n" +
+	"\vcorrections\x18\x04 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections*Z\n" +
 	"\vRefundScope\x12\x1c\n" +
 	"\x18REFUND_SCOPE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REFUND_SCOPE_QUOTAS\x10\x01\x12\x14\n" +
@@ -424,6 +434,7 @@ var file_weir_v1_finish_proto_goTypes = []any{
 	nil,                    // 5: weir.v1.FinishedCheck.AttributesEntry
 	nil,                    // 6: weir.v1.FinishedCheck.EstimatesEntry
 	nil,                    // 7: weir.v1.FinishedCheck.CostsEntry
+	(*Correction)(nil),     // 8: weir.v1.Correction
 }
 var file_weir_v1_finish_proto_depIdxs = []int32{
 	2, // 0: weir.v1.FinishRequest.checks:type_name -> weir.v1.FinishedCheck
@@ -432,11 +443,12 @@ var file_weir_v1_finish_proto_depIdxs = []int32{
 	7, // 3: weir.v1.FinishedCheck.costs:type_name -> weir.v1.FinishedCheck.CostsEntry
 	0, // 4: weir.v1.FinishedCheck.refund:type_name -> weir.v1.RefundScope
 	4, // 5: weir.v1.FinishResponse.results:type_name -> weir.v1.FinishResult
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	8, // 6: weir.v1.FinishResult.corrections:type_name -> weir.v1.Correction
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_finish_proto_init() }
@@ -444,6 +456,7 @@ func file_weir_v1_finish_proto_init() {
 	if File_weir_v1_finish_proto != nil {
 		return
 	}
+	file_weir_v1_limiter_proto_init()
 	file_weir_v1_finish_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

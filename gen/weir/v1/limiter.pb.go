@@ -1182,7 +1182,6 @@ type RefundRequest struct {
 	// Receipt from the check's response. It selects the quotas, periods and regions that the check charged.
 	Receipt string `protobuf:"bytes,6,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	// Quotas only returns the cost to quotas, and leaves rate limits charged.
-	// Nodes up to 0.11.0 refuse it in JSON. In protobuf they ignore it, and return the cost to every limit.
 	QuotasOnly    bool `protobuf:"varint,7,opt,name=quotas_only,json=quotasOnly,proto3" json:"quotas_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,8 +30,9 @@ func refunds(c *weirv1.FinishedCheck) bool {
 // Result is the outcome of Apply. A step that the check does not ask for has no error.
 type Result struct {
 	Release, Correction error
-	// Warnings name input of the correction that had no effect.
-	Warnings []string
+	// Corrections and Warnings are those of the Settle or Refund.
+	Corrections []*weirv1.Correction
+	Warnings    []string
 }
 
 // Apply frees the slots of a check, and then corrects it. Each step runs even if the other fails.
@@ -40,12 +41,23 @@ func Apply(ctx context.Context, node Node, c *weirv1.FinishedCheck) (r Result) {
 		_, r.Release = node.Release(ctx, &weirv1.ReleaseRequest{Attributes: c.GetAttributes(), Holder: c.GetHolder()})
 	}
 	if Corrects(c) {
-		r.Warnings, r.Correction = correct(ctx, node, c)
+		var res corrected
+		res, r.Correction = correct(ctx, node, c)
+		if r.Correction == nil {
+			r.Corrections = res.GetCorrections()
+			r.Warnings = res.GetWarnings()
+		}
 	}
 	return r
 }
 
-func correct(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings []string, err error) {
+// corrected is the response of a Settle or Refund.
+type corrected interface {
+	GetCorrections() []*weirv1.Correction
+	GetWarnings() []string
+}
+
+func correct(ctx context.Context, node Node, c *weirv1.FinishedCheck) (corrected, error) {
 	corrector, ok := node.(nodeapi.Corrector)
 	if !ok {
 		return nil, fmt.Errorf("%w: the node (%T) has no Settle and Refund methods", quota.ErrInvalid, node)
@@ -55,11 +67,9 @@ func correct(ctx context.Context, node Node, c *weirv1.FinishedCheck) (warnings 
 	}
 
 	if refunds(c) {
-		res, err := corrector.Refund(ctx, refundOf(c))
-		return res.GetWarnings(), err
+		return corrector.Refund(ctx, refundOf(c))
 	}
-	res, err := corrector.Settle(ctx, settlementOf(c))
-	return res.GetWarnings(), err
+	return corrector.Settle(ctx, settlementOf(c))
 }
 
 func validate(c *weirv1.FinishedCheck) error {

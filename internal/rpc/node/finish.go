@@ -38,7 +38,7 @@ func (n Service) finishOne(ctx context.Context, c *weirv1.FinishedCheck) *weirv1
 	case c.GetHolder() == "" && !finish.Corrects(c):
 		r.Warnings = []string{"nothing was changed; send a holder, a true cost or a refund"}
 	}
-	return &weirv1.FinishResult{Warnings: r.Warnings}
+	return &weirv1.FinishResult{Corrections: r.Corrections, Warnings: r.Warnings}
 }
 
 func failedFinish(cause error) *weirv1.FinishResult {

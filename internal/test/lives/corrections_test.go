@@ -65,18 +65,17 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	n := l.cluster.anyNode(c.region).service()
 	estimate, estimates := l.costs(c.cost)
 	cost, costs := l.costs(c.trueCost)
-	if c.byFinish() {
-		return nil, l.sendFinish(n, c, &weirv1.FinishedCheck{
+	switch {
+	case c.byFinish():
+		response, err = l.sendFinish(n, c, &weirv1.FinishedCheck{
 			Attributes: attributes, Estimate: &estimate, Estimates: estimates, Cost: &cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 		})
-	}
-
-	if c.refund {
+	case c.refund:
 		response, err = n.Refund(l.t.Context(), &weirv1.RefundRequest{
 			Attributes: attributes, Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 			QuotasOnly: c.quotasOnly,
 		})
-	} else {
+	default:
 		response, err = n.Settle(l.t.Context(), &weirv1.SettleRequest{
 			Attributes: attributes, Estimate: estimate, Estimates: estimates, Cost: cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 		})
@@ -88,8 +87,7 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	return changes, err
 }
 
-// sendFinish reports no changes, so only the bills judge it.
-func (l *life) sendFinish(n rpc.Limiter, c correction, check *weirv1.FinishedCheck) error {
+func (l *life) sendFinish(n rpc.Limiter, c correction, check *weirv1.FinishedCheck) (*weirv1.FinishResult, error) {
 	if c.refund {
 		check.Cost = nil
 		check.Costs = nil
@@ -101,15 +99,15 @@ func (l *life) sendFinish(n rpc.Limiter, c correction, check *weirv1.FinishedChe
 
 	response, err := rpcnode.Service{Limiter: n}.Finish(l.t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	switch result := response.GetResults()[0]; codes.Code(result.GetCode()) {
 	case codes.OK:
-		return nil
+		return result, nil
 	case codes.InvalidArgument:
-		return fmt.Errorf("%w: %s", quota.ErrInvalid, result.GetError())
+		return nil, fmt.Errorf("%w: %s", quota.ErrInvalid, result.GetError())
 	default:
-		return errors.New(result.GetError())
+		return nil, errors.New(result.GetError())
 	}
 }
 
@@ -185,7 +183,7 @@ func (l *life) correct(all ...correction) {
 		}
 	}
 	maps.DeleteFunc(surplus, func(_ string, units int64) bool { return units == 0 })
-	if len(surplus) > 0 && !slices.ContainsFunc(all, correction.byFinish) {
+	if len(surplus) > 0 {
 		l.differs("the corrections report %v, which is off by %v", answers, surplus)
 	}
 	time.Sleep(syncTime)
