@@ -26,7 +26,7 @@ func (b *bill) spend(store *lua.Store, units int64) {
 	e := quotaEntry("rl:{k}:m", 1e6, units)
 	e.Quota.Cautious = false
 	require.True(b.t, take(b.t, store, e).OK)
-	read := store.Extras().Reports.Read(b.t.Context(), []quota.Account{e.Quota.Account})[0]
+	read := store.Extras().Reports.Read(b.t.Context(), report.AtOnce, []quota.Account{e.Quota.Account})[0]
 	require.NoError(b.t, read.Err)
 	b.Record = b.Merge(read.Value.Record)
 }
