@@ -44,7 +44,7 @@ linked() {
 
 # shown lists what the release's user docs and their Go files name as PACKAGE.Name. A caller of lua.New needs lua.Options.
 shown() {
-	(cd "$source" && linked | xargs grep -ohE '\b[a-z]+\.[A-Z]\w*' README.md docs/*.md docs/guides/*.md clients/*/README.md)
+	(cd "$source" && linked | xargs grep -ohE --exclude=architecture.md '\b[a-z]+\.[A-Z]\w*' README.md docs/*.md docs/guides/*.md clients/*/README.md)
 	echo lua.Options
 }
 

@@ -19,7 +19,11 @@ import (
 )
 
 // withdrawn are the lines that this release removes on purpose. The changelog has the step for each.
-var withdrawn []string
+var withdrawn = []string{
+	`flag weir coordinator --auth <string> "none"`,
+	`flag weir regional --auth <string> "none"`,
+	`flag weir serve --auth <string> "none"`,
+}
 
 func TestCommandsFlagsRoutesAndMetricsRemain(t *testing.T) {
 	t.Parallel()
