@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -96,8 +97,24 @@ func (s *Store) Audit(ctx context.Context, q AuditQuery) (entries []AuditEntry, 
 	limit := paging.Clamp(q.Limit)
 	q.Limit = limit + 1
 	entries, err = s.rows.AuditEntries(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
+
 	entries, more = paging.Cut(entries, limit)
-	return entries, more, err
+	return entries, more, s.hideCredentials(ctx, entries)
+}
+
+// hideCredentials replaces those that earlier releases have recorded in clear.
+func (s *Store) hideCredentials(ctx context.Context, entries []AuditEntry) error {
+	set, err := s.Newest(ctx)
+	for i := range entries {
+		e := &entries[i]
+		if p := set.Policy(e.Subject); p != nil && len(e.Key) > 0 {
+			e.Key = subject.CredentialsOf(p).Hide(e.Key)
+		}
+	}
+	return err
 }
 
 // queryKey hashes the secret values of a query's key that are not hashed yet.

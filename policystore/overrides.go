@@ -59,12 +59,19 @@ func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove Ove
 	if err := s.closePeriods(ctx, set.Policy(o.Policy), o.Key); err != nil {
 		return nil, err
 	}
+	var replaced []string
+	if o.Numbers != nil {
+		o.Key, replaced, err = s.winningKey(ctx, set.Policy(o.Policy), o.Key)
+		if err != nil {
+			return nil, err
+		}
+	}
 	// Whoever changes overrides clears away the old ones, so that nobody else has to.
 	if err := s.rows.DropOverrides(ctx, now().Add(-remember)); err != nil {
 		return nil, err
 	}
 	for {
-		e, err := s.planOverride(ctx, set, o, remove)
+		e, err := s.planOverride(ctx, set, o, remove, replaced)
 		if err == nil {
 			err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return e.save(ctx, rows) })
 		}
@@ -84,15 +91,24 @@ type overrideEdit struct {
 	policy         *quota.Policy // nil once it is deleted
 	before, after  layers
 	calendar       *rescheduling // nil when no schedule changes
+	// replaced is the override under another spelling of the key, which the edit removes. It is usually empty.
+	replaced layers
 }
 
-func (s *Store) planOverride(ctx context.Context, set quota.Set, o quota.Override, remove OverrideKind) (e *overrideEdit, err error) {
+func (s *Store) planOverride(ctx context.Context, set quota.Set, o quota.Override, remove OverrideKind, replaced []string) (e *overrideEdit, err error) {
 	e = &overrideEdit{Override: o, policy: set.Policy(o.Policy)}
 	if e.before, err = readLayers(ctx, s.rows, o.Policy, o.Key); err != nil {
 		return nil, err
 	}
+	if replaced != nil {
+		e.replaced, err = readLayers(ctx, s.rows, o.Policy, replaced)
+		if err != nil {
+			return nil, err
+		}
+	}
+
 	if o.Numbers != nil {
-		e.after = e.before.with(e.policy, o)
+		e.after = cmp.Or(e.before, e.replaced.under(o.Key)).with(e.policy, o)
 	} else {
 		e.after = e.before.without(remove)
 		if e.after == e.before {
@@ -132,9 +148,14 @@ func (e *overrideEdit) save(ctx context.Context, rows Backend) ([]AuditEntry, er
 	if err != nil {
 		return nil, err
 	}
+	removed, err := e.removeReplaced(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+
 	removal := e.Override
 	removal.Expires = now()
-	return entries, rows.PutOverride(ctx, *cmp.Or(e.after.row(), &removal))
+	return append(removed, entries...), rows.PutOverride(ctx, *cmp.Or(e.after.row(), &removal))
 }
 
 func (e *overrideEdit) auditEntries() ([]AuditEntry, error) {

@@ -173,6 +173,9 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 		if err != nil {
 			return Applied{}, err
 		}
+		if err := s.keepSpellings(ctx, newest.Number, next, before, is); err != nil {
+			return Applied{}, err
+		}
 		meters, err := s.planMeters(ctx, before, after, c.DryRun)
 		if err != nil {
 			return Applied{}, err

@@ -56,7 +56,7 @@ func (s *Store) setAt(ctx context.Context, at time.Time) (quota.Set, error) {
 		for _, r := range list {
 			if !r.Time.After(at) {
 				_, policies, err := s.Get(ctx, r.Number)
-				return quota.Set{Revision: r.Number, Policies: policies}, err
+				return quota.Set{Revision: r.Number, Policies: policies, Keying: r.keying()}, err
 			}
 			before = r.Number
 		}

@@ -54,7 +54,7 @@ func (s Set) Standalone() Set {
 	return s.WithKeying(Set{Policies: lasting}.KeyingFrom(time.Unix(0, 0)))
 }
 
-// formerRules returns the rules under which earlier releases built other keys or names for the policy.
+// formerRules returns the rules under which earlier releases built other keys for the policy.
 func (p *Policy) formerRules() (rules keying.Rules) {
 	add := func(differs bool, rule keying.Rules) {
 		if differs {
@@ -68,9 +68,6 @@ func (p *Policy) formerRules() (rules keying.Rules) {
 	add(byRoute && !p.namesHead(), keying.HeadApart)
 	add(byAddress && p.IPv6Prefix == 0, keying.WholeIPv6)
 	add(byAddress, keying.MappedApart)
-	for _, attribute := range p.Key {
-		add(p.IsSecret(attribute) != p.hides(attribute, keying.All), keying.NamesInClear)
-	}
 	return rules
 }
 
@@ -128,8 +125,6 @@ func (l *Limit) keyIn(period Period) (string, keying.Rules) {
 	switch {
 	case l.change == nil:
 		return l.Key, former
-	case period.Lifetime(): // the ledger keeps the name of an existing row, so only new rows hide their credentials
-		return l.change.before, former &^ keying.NamesInClear
 	case former != 0:
 		return l.change.before, former
 	}

@@ -215,6 +215,28 @@ func (x *Index) BucketNumbers(policyID, key string) *Numbers {
 	return &p.Numbers
 }
 
+// AccountNumbers returns the numbers in force for an account under a quota of its meter, or nil if the
+// policy is unknown or skipped. It is for Weir's own use.
+func (x *Index) AccountNumbers(policyID string, a *Account) *Numbers {
+	p := x.policy(policyID)
+	if p == nil {
+		return nil
+	}
+
+	// An account has only digests of secret values. Its Redis key finds the override all the same:
+	// that has the key of the record, with the policy in place of the meter.
+	key, _, _ := strings.Cut(a.Key, "#quota")
+	key = strings.Replace(key, "}:"+a.Meter, "}:"+p.ID, 1)
+	if len(p.Key) == 0 {
+		key = string(p.appendStoreKey(nil, nil))
+	}
+
+	if o := x.override([]byte(key), p.Former.In(a.Start) != p.formerForGood()); o != nil {
+		return o.inForce
+	}
+	return &p.Numbers
+}
+
 // limit applies a policy. sealed is as in Limit.
 func (x *Index) limit(p *Policy, attributes map[string]string, sealed bool) (l Limit, counted bool) {
 	if !p.Former.Until.IsZero() {

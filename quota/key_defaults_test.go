@@ -79,12 +79,13 @@ func TestACredentialIsSecretByDefault(t *testing.T) {
 		p := bucketSet(t, "key: ["+name+", tenant]"+fields).Policies[0]
 		return quota.IsDigest(p.Customer(map[string]string{name: "value"})[0])
 	}
-	for name := range strings.FieldsSeq("authorization Authorization2 auth auth_header x-api-key api_key X-Gitlab-Token accessToken jwt cookie session_id client_secret license_key") {
+	for name := range strings.FieldsSeq("authorization Authorization2 auth auth_header x-api-key api_key X-Gitlab-Token accessToken jwt cookie session_id client_secret license_key " +
+		"sid SID PHPSESSID JSESSIONID connect.sid connect_sid x-sid cookie.sid koa.sess sess_id") {
 		assert.True(t, hidden(name, ""), name)
 		assert.True(t, hidden(name, ", secret: tenant"), name)
 		assert.False(t, hidden(name, ", secret: []"), name)
 	}
-	for name := range strings.FieldsSeq("key key1 generic_key author authority auth_type tokens token_limit user") {
+	for name := range strings.FieldsSeq("key key1 generic_key author authority auth_type tokens token_limit user account_sid ssid side assess_id") {
 		assert.False(t, hidden(name, ""), name)
 	}
 	assert.True(t, hidden("apiKey", ", secret: []"))
@@ -106,7 +107,7 @@ func TestOptingOutIsStoredAndShown(t *testing.T) {
 	assert.Equal(t, []string{"p: ignoreRouteCase none -> false", "p: secret none -> []"}, quota.Diff(plain, optedOut))
 }
 
-func TestAQuotaKeepsItsKeysAndNamesUntilItsPeriodEnds(t *testing.T) {
+func TestAQuotaKeepsItsKeysAndSpellingsUntilItsPeriodEnds(t *testing.T) {
 	upgrade := time.Date(2027, 1, 15, 0, 0, 0, 0, time.UTC)
 	request := map[string]string{"ip": "2001:db8::1", "route": "HEAD /Report", "authorization": "Bearer abc"}
 	former := []string{"2001:db8::1", "HEAD /Report", "Bearer abc"}
@@ -124,7 +125,7 @@ func TestAQuotaKeepsItsKeysAndNamesUntilItsPeriodEnds(t *testing.T) {
 		upgraded := set.WithKeying(set.KeyingFrom(upgrade))
 		for _, at := range []time.Time{upgrade.AddDate(0, -1, 0), upgrade.AddDate(0, 0, 4)} {
 			assert.Equal(t, account(set.WithKeying(keying.State{}), at), account(upgraded, at))
-			assert.Equal(t, former, account(upgraded, at).Customer)
+			assert.Equal(t, []string{former[0], former[1], digest}, account(upgraded, at).Customer)
 		}
 
 		next := upgrade.AddDate(0, 0, 5)

@@ -74,13 +74,11 @@ func (p *Policy) countedAddress(value string, former keying.Rules) string {
 }
 
 // IsSecret reports whether the values of an attribute of the key are shown only as digests. It is for Weir's own use.
-func (p *Policy) IsSecret(attribute string) bool { return p.hides(attribute, 0) }
-
-func (p *Policy) hides(attribute string, former keying.Rules) bool {
+func (p *Policy) IsSecret(attribute string) bool {
 	if attribute == apiKeyAttribute || slices.Contains(p.Secret, attribute) {
 		return true
 	}
-	return !p.showsCredentials() && !former.Has(keying.NamesInClear) && isCredential(attribute)
+	return !p.showsCredentials() && isCredential(attribute)
 }
 
 func (p *Policy) showsCredentials() bool { return p.Secret != nil && len(p.Secret) == 0 }

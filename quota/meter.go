@@ -17,13 +17,13 @@ func (p *Policy) MeterName() string { return cmp.Or(p.Meter, p.ID) }
 // Customer returns a request's key values as usage reports show them. The values of apiKey
 // and of secret attributes become "sha256:" and the first 16 hex digits of their SHA-256.
 func (p *Policy) Customer(attributes map[string]string) []string {
-	return p.customer(attributes, p.formerNow()&^keying.NamesInClear, true)
+	return p.customer(attributes, p.formerNow(), true)
 }
 
 func (p *Policy) customer(attributes map[string]string, former keying.Rules, sealed bool) []string {
 	values := p.appendKeyValues(make([]string, 0, len(p.Key)), attributes, former, sealed)
 	for i, value := range values {
-		if (value != "" && p.hides(p.Key[i], former)) || keyhash.IsSealed(value) {
+		if (value != "" && p.IsSecret(p.Key[i])) || keyhash.IsSealed(value) {
 			values[i] = keyhash.OfStored(value).String()
 		}
 	}

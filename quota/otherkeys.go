@@ -45,7 +45,7 @@ func withAPIKey(attributes map[string]string, key string) map[string]string {
 
 // Customer is Policy.Customer for the API key that this limit counts.
 func (l *Limit) Customer(attributes map[string]string) []string {
-	return l.customer(attributes, l.Policy.formerNow()&^keying.NamesInClear)
+	return l.customer(attributes, l.Policy.formerNow())
 }
 
 func (l *Limit) customer(attributes map[string]string, former keying.Rules) []string {

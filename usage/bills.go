@@ -42,12 +42,12 @@ func (b billRows) WalkSince(ctx context.Context, s bill.Selection, since time.Ti
 }
 
 func (b billRows) Fullest(ctx context.Context, s bill.Selection, limit int) ([]*bill.Row, error) {
-	entries, err := b.store.Find(ctx, Query{Filter: Filter(s), Order: FullestFirst, Limit: limit})
+	entries, err := b.find(ctx, Query{Filter: Filter(s), Order: FullestFirst, Limit: limit})
 	return rowsOf(entries), err
 }
 
 func (b billRows) Load(ctx context.Context, key string) (*bill.Row, error) {
-	entries, err := b.store.Load(ctx, []string{key})
+	entries, err := b.loadShown(ctx, []string{key})
 	return entries[key].Row(), err
 }
 
@@ -81,7 +81,13 @@ func (b billRows) Granted(ctx context.Context, id string) (int64, error) {
 
 func (b billRows) Report(ctx context.Context, u quota.Usage) (*bill.Row, error) {
 	entries, err := b.record(ctx, []quota.Usage{u})
-	return entries[u.Account.Key].Row(), err
+	if err != nil {
+		return nil, err
+	}
+
+	row := entries[u.Account.Key].Row()
+	row.Account.Customer, err = b.shownName(ctx, row.Account.Meter, row.Account.Customer)
+	return row, err
 }
 
 func (b billRows) Refresh(ctx context.Context, accounts ...quota.Account) error {

@@ -40,6 +40,7 @@ func TestConformance(t *testing.T) {
 			"retention spares credits":        testRetention,
 			"short periods can go sooner":     testShortRetention,
 			"a row keeps its name":            testRowKeepsItsName,
+			"events hide credentials":         testEventsHideCredentials,
 			"grants are idempotent":           testGrants,
 			"grants follow the billing day":   testGrantPeriod,
 			"bad input changes nothing":       testBadInput,

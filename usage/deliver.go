@@ -81,6 +81,13 @@ func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 			return l.retract(ctx, e)
 		}
 	}
+
+	name, err := l.shownName(ctx, e.Payload.Data.Meter, e.Payload.Data.Customer)
+	if err != nil {
+		return err
+	}
+	e.Payload.Data.Customer = name
+
 	e.Attempts++
 	switch wait, err := l.attempt(ctx, e, now); {
 	case err == nil:

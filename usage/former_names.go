@@ -30,12 +30,12 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 	name := current
 	var latest string
 	for _, candidate := range append(earlier, current) {
-		found, err := l.store.Find(ctx, Query{Filter: Filter{Meter: meter, Period: period, Customer: candidate}, Order: NewestFirst, Limit: 1, NamesOnly: true})
+		found, err := l.find(ctx, Query{Filter: Filter{Meter: meter, Period: period, Customer: candidate}, Order: NewestFirst, Limit: 1, NamesOnly: true})
 		if err != nil {
 			return nil, err
 		}
 		if len(found) > 0 && found[0].Account.Period > latest {
-			name = candidate
+			name = found[0].Account.Customer
 			latest = found[0].Account.Period
 		}
 	}

@@ -1,6 +1,7 @@
 package usage_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -38,4 +39,16 @@ func testRowKeepsItsName(t *testing.T, f *fixture) {
 	f.report(f.spent("free", "acme", 1))
 	assert.Equal(t, []string{keyhash.Digest("acme")}, name(""))
 	assert.Equal(t, []string{"acme"}, name(first.Account.Period))
+}
+
+func testEventsHideCredentials(t *testing.T, f *fixture) {
+	policies, err := quota.Parse([]byte(strings.ReplaceAll(plans, "key: [tenant]", "key: [sid]")))
+	require.NoError(t, err)
+	_, err = f.policies.Apply(t.Context(), policystore.Change{Policies: policies})
+	require.NoError(t, err)
+	f.report(f.spent("free", "s3cret", 80)) // in clear, as an earlier release reports it
+
+	sent := f.deliver(time.Now().Add(time.Hour), http.StatusOK)
+	require.Len(t, sent, 1)
+	assert.Equal(t, []string{keyhash.Digest("s3cret")}, sent[0].Data.Customer)
 }

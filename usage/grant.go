@@ -76,6 +76,9 @@ func (l *Ledger) Grant(ctx context.Context, r GrantRequest) (GrantResult, error)
 	if err != nil {
 		return GrantResult{}, err
 	}
+	if err := l.hide(ctx, &e.Account); err != nil {
+		return GrantResult{}, err
+	}
 	// The previous period may have another name for the customer; see CustomerIn.
 	sameCustomer := slices.ContainsFunc(append(previous, blank.Account), func(a quota.Account) bool {
 		return a.Key == g.Key || (a.Meter == e.Account.Meter && slices.Equal(a.Customer, e.Account.Customer))
@@ -145,7 +148,7 @@ func (l *Ledger) blankEntry(ctx context.Context, policy string, attributes map[s
 // reportedEntry is blankEntry for a customer whose Redis key only their stored entry knows.
 func (l *Ledger) reportedEntry(ctx context.Context, p *quota.Policy, customer []string) (blank Entry, previous []quota.Account, err error) {
 	activeAt := func(t time.Time) ([]Entry, error) {
-		return l.store.Find(ctx, Query{Filter: Filter{Meter: p.MeterName(), Customer: customer, ActiveAt: t}, Order: NewestFirst, Limit: 1})
+		return l.find(ctx, Query{Filter: Filter{Meter: p.MeterName(), Customer: customer, ActiveAt: t}, Order: NewestFirst, Limit: 1})
 	}
 	found, err := activeAt(time.Now())
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 // LastPolicy implements policystore.Usage.
 func (l *Ledger) LastPolicy(ctx context.Context, meter string, customer []string) (policy string, found bool, err error) {
-	entries, err := l.store.Find(ctx, Query{Filter: Filter{Meter: meter, Customer: customer}, Order: NewestFirst, Limit: paging.Default})
+	entries, err := l.find(ctx, Query{Filter: Filter{Meter: meter, Customer: customer}, Order: NewestFirst, Limit: paging.Default})
 	if len(entries) == 0 {
 		return "", false, err
 	}

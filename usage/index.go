@@ -26,6 +26,8 @@ type indexCache struct {
 	history policystore.Cursor
 	// calendar is that of the customer whom limit or onMeter is looking up.
 	calendar atomic.Pointer[quota.Schedule]
+	// names is what the policies mean for the names of rows.
+	names atomic.Pointer[nameCache]
 }
 
 // Index returns the policies and overrides in force. It is shared, so do not change it, and use

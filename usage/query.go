@@ -67,7 +67,7 @@ func (l *Ledger) page(ctx context.Context, q Query, r PageRequest) (Page, error)
 		return Page{}, err
 	}
 	q.Limit = size + 1 // the extra entry shows that another page follows
-	entries, err := l.store.Find(ctx, q)
+	entries, err := l.find(ctx, q)
 	if err != nil || len(entries) <= size {
 		return Page{Entries: entries}, err
 	}

@@ -21,7 +21,7 @@ func (l *Ledger) walkQuery(ctx context.Context, q *Query, visit func([]Entry) er
 	q.Order = OldestFirst
 	q.Limit = paging.Max
 	for {
-		page, err := l.store.Find(ctx, *q)
+		page, err := l.find(ctx, *q)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -117,7 +117,7 @@ func (l *Ledger) entriesAt(ctx context.Context, places []place, known map[string
 
 	var loaded map[string]Entry
 	if len(keys) > 0 {
-		loaded, err = l.store.Load(ctx, keys)
+		loaded, err = l.loadShown(ctx, keys)
 		if err != nil {
 			return nil, err
 		}

@@ -56,6 +56,9 @@ func (l *Ledger) Withdraw(ctx context.Context, r WithdrawRequest) (WithdrawResul
 	if err != nil {
 		return WithdrawResult{}, err
 	}
+	if err := l.hide(ctx, &e.Account); err != nil {
+		return WithdrawResult{}, err
+	}
 	g.Author, g.Message = r.Author, r.Message
 	after := e.Record.NetGranted()
 	if err := l.audit(ctx, grantChange{action: "withdraw", policy: e.Account.Policy, before: after + g.Amount, after: after}, g, e.Account); err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -34,13 +36,11 @@ func (c *cli) policyApply() *cobra.Command {
 	var expected int64
 	cmd := c.askWithin(revisionTimeout, "apply", "Create or update the policies in files", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
 		if len(paths) > 0 || len(r.GetDelete()) == 0 {
-			policies, err := c.readPolicies(paths)
+			policies, err := c.readObjects(paths)
 			if err != nil {
 				return err
 			}
-			if r.Policies, err = wire.JSON[[]*structpb.Struct](policies); err != nil {
-				return err
-			}
+			r.Policies = policies
 		}
 		if expected >= 0 {
 			r.ExpectedRevision = &expected
@@ -101,6 +101,9 @@ func (c *cli) policyGet() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := keepWhole(policies, a.GetPolicies()); err != nil {
+			return err
+		}
 		if len(args) > 0 {
 			keep := func(p quota.Policy) bool { return !slices.Contains(args, p.ID) }
 			if policies = slices.DeleteFunc(policies, keep); len(policies) < len(args) {
@@ -114,6 +117,27 @@ func (c *cli) policyGet() *cobra.Command {
 	})
 	cmd.Flags().Int64Var(&r.Revision, "revision", 0, "revision to read (default the newest)")
 	return cmd
+}
+
+// keepWhole makes a policy print as it was received if this version would leave out one of its fields.
+// A later coordinator can store an empty value that means nothing here.
+func keepWhole(policies []quota.Policy, received []*structpb.Struct) error {
+	printed, err := wire.JSON[[]*structpb.Struct](policies)
+	if err != nil {
+		return err
+	}
+
+	for i, object := range received {
+		if proto.Equal(object, printed[i]) {
+			continue
+		}
+		text, err := json.Marshal(object)
+		if err != nil {
+			return err
+		}
+		policies[i].Unreadable = &quota.Unreadable{JSON: text}
+	}
+	return nil
 }
 
 func (c *cli) printDocument(policies []quota.Policy) error {
@@ -166,7 +190,11 @@ func (c *cli) policyDiff() *cobra.Command {
 	var paths []string
 	var replace bool
 	cmd := c.askWithin(revisionTimeout, "diff", "Show what apply would change; exit code 1 if there are changes, 2 on errors", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		after, err := c.readPolicies(paths)
+		objects, err := c.readObjects(paths)
+		if err != nil {
+			return exitError{misuse, err}
+		}
+		after, err := wire.JSON[[]quota.Policy](objects)
 		if err != nil {
 			return exitError{misuse, err}
 		}
@@ -182,7 +210,7 @@ func (c *cli) policyDiff() *cobra.Command {
 		changes := quota.Diff(before, after)
 		var warnings []string
 		if len(changes) > 0 && r.GetRevision() == 0 {
-			warnings = c.previewApply(ctx, after, replace)
+			warnings = c.previewApply(ctx, objects, replace)
 		}
 		c.printWarnings(warnings)
 		if err := c.print(&weirv1.ApplyResponse{Changes: changes, Warnings: warnings}, slices.Collect(slices.Chunk(changes, 1))...); err != nil || len(changes) == 0 {
@@ -197,11 +225,7 @@ func (c *cli) policyDiff() *cobra.Command {
 }
 
 // previewApply returns what apply would warn of, or why it would fail. The diff is valid either way.
-func (c *call) previewApply(ctx context.Context, policies []quota.Policy, replace bool) []string {
-	objects, err := wire.JSON[[]*structpb.Struct](policies)
-	if err != nil {
-		return []string{err.Error()}
-	}
+func (c *call) previewApply(ctx context.Context, objects []*structpb.Struct, replace bool) []string {
 	trial, err := c.policies().Apply(ctx, &weirv1.ApplyRequest{Policies: objects, Replace: replace, DryRun: true})
 	switch {
 	case wire.IsInvalid(err):

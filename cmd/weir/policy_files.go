@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/weirhq/weir/internal/model/envoyrules"
 	"github.com/weirhq/weir/internal/model/reach"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/tools/policytest"
 	"github.com/weirhq/weir/quota"
 )
@@ -24,7 +27,7 @@ func (c *cli) policyLint() *cobra.Command {
 		for _, warning := range append(quota.LintFiles(files), reach.Lint(policies)...) {
 			fmt.Fprintln(c.out, warning)
 		}
-		return err
+		return cmp.Or(err, reach.CheckStandalone(policies))
 	})
 	fileFlag(cmd, &paths, "policy")
 	return cmd
@@ -145,6 +148,21 @@ func (c *cli) readPolicies(paths []string) ([]quota.Policy, error) {
 	}
 	c.printWarnings(quota.LintFiles(files))
 	return quota.ParseFiles(files)
+}
+
+// readObjects returns the policies of files as a coordinator receives them.
+func (c *cli) readObjects(paths []string) ([]*structpb.Struct, error) {
+	files, err := c.readFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+
+	c.printWarnings(quota.LintFiles(files))
+	objects, err := quota.EncodeFiles(files)
+	if err != nil {
+		return nil, err
+	}
+	return wire.JSON[[]*structpb.Struct](objects)
 }
 
 func (c *cli) readTests(paths []string) ([]quota.TestCase, error) {

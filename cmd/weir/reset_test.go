@@ -34,6 +34,8 @@ func TestAResetOfACustomerKeepsTheBillAndSharedLimits(t *testing.T) {
 		assert.Equal(t, "reset rate\n", out)
 		assert.Regexp(t, `policy calls is a quota, and was not reset; .*\n.*policy team is shared with others, and was not reset; `, rest)
 	}
+	_, rest := term.run(1, "reset customer=acme team=red")
+	assert.Contains(t, rest, "policy team was not reset, since Weir cannot tell whether callers share its team; to reset it, add --policy team")
 	term.await(1, "explain customer=acme", `(?s)team +denied.*rate +allowed +5000 of 5000`)
 	term.await(0, "usage export calls", `,4000,1000,0,0,3000,`)
 

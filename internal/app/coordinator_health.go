@@ -68,6 +68,7 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 // doctorRoute adds a coordinator's checks and returns the arguments for ServeMux.Handle.
 // It shows a database outage without the watch's delay; the two findings merge once both exist.
 func (*CoordinatorConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, database *databaseWatch, stores *control.Stores) (string, http.Handler) {
-	d.Checks = append(d.Checks, w.Check, doctor.Database(database.outage), doctor.Customers(stores.Customers.Concerns, database.outage))
+	d.Checks = append(d.Checks, w.Check, doctor.Database(database.outage), doctor.Customers(stores.Customers.Concerns, database.outage),
+		doctor.Overrides(stores.Policies.Store.Collisions, database.outage))
 	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }

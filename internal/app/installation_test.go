@@ -1,6 +1,7 @@
 package app_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -144,6 +145,51 @@ func TestAMoveToANewDatabase(t *testing.T) {
 		assert.NoError(c, err)
 	})
 	i.awaitBlocked(node, true)
+}
+
+func TestAMoveToANewDatabaseKeepsBalancesUnderFormerKeys(t *testing.T) {
+	t.Parallel()
+	credits, err := quota.Parse([]byte(`[{id: credits, key: [route, ip], algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed}]`))
+	require.NoError(t, err)
+	stored, err := json.Marshal(credits)
+	require.NoError(t, err)
+
+	former := newDatabase(t)
+	require.NoError(t, former.rows.Policies.AddRevision(t.Context(), policystore.Revision{Number: 2, Time: time.Now()}, stored)) // as 0.11.0 wrote it
+	require.NoError(t, former.Policies.Store.AdoptKeys(t.Context()))
+	next := newDatabase(t)
+	_, err = next.Policies.Apply(t.Context(), policystore.Change{Policies: credits})
+	require.NoError(t, err)
+
+	i := installationOn(t, former)
+	moved := installationOn(t, next)
+	node := i.startNode("us", "n1", i.redis(), i.join(), moved.join(), "--coordinator="+moved.coordinator.url)
+	i.awaitText(node.url+"/readyz", "")
+
+	spend := func(cost int64) (remaining int64) {
+		request := &weirv1.CheckRequest{Attributes: map[string]string{"route": "HEAD /Docs", "ip": "2001:db8::1", "customer": "acme"}, Cost: &cost}
+		answer, err := weirv1connect.NewLimiterServiceClient(i.client, node.url).Check(t.Context(), request)
+		require.NoError(t, err)
+		return answer.GetDecisions()[len(answer.GetDecisions())-1].GetRemaining()
+	}
+	require.EqualValues(t, 900, spend(100))
+
+	i.coordinator.stop()
+	_, err = appv1connect.NewRecoveryServiceClient(i.client, moved.coordinator.url).AdoptInstallation(t.Context(), &weirv1.AdoptInstallationRequest{Installation: former.id})
+	require.NoError(t, err)
+	await(t, func(c *assert.CollectT) { // only the new database has the quota calls
+		answer, err := i.check(node, "other", 1)
+		require.NoError(c, err)
+		assert.Len(c, answer.GetDecisions(), 2)
+	})
+	assert.EqualValues(t, 899, spend(1))
+
+	was, err := former.Policies.Store.Newest(t.Context())
+	require.NoError(t, err)
+	is, err := next.Policies.Store.Newest(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, was.Keying, is.Keying, "for grants, and for nodes that join later")
+	assert.EqualValues(t, 3, is.Revision)
 }
 
 func TestNodesRefuseTheRedisOfAnotherInstallation(t *testing.T) {

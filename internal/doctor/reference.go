@@ -169,6 +169,10 @@ var OnDemand = []Description{
 			"placeholder such as `revoked` as an API key.",
 	},
 	{
+		Name:    "overrides",
+		Warning: "Several overrides name one subject, such as two IPv6 addresses of one /64, and only one of them applies.",
+	},
+	{
 		Name:    "policies",
 		Error:   "A node has no policies, or skips one.",
 		Warning: "A plan's overflow does not match that plan.",

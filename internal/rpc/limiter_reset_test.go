@@ -24,6 +24,7 @@ policies:
   - { <<: *all, id: everybody }
   - { <<: *all, id: models, key: model }
   - { <<: *all, id: pages, key: [customer, route] }
+  - { <<: *all, id: phones, key: phone }
   - { <<: *all, id: plans, key: plan }
   - { <<: *all, id: rate, key: customer, match: { tier: gold } }
   - { <<: *all, id: routes, key: route }
@@ -44,6 +45,7 @@ policies:
 		"only a user":       {request: "user=ann plan=pro", want: "users"},
 		"with a pool":       {request: "user=ann model=large", want: "users"},
 		"a token's subject": {request: "sub=1 model=large", want: "subjects"},
+		"a phone":           {request: "phone=5550100 ip=192.0.2.1 model=large", want: "address phones"},
 		"only a pool":       {request: "model=large plan=pro", want: "models"},
 		"only a plan":       {request: "plan=pro"},
 		"named policies":    {request: "customer=acme plan=pro", named: []string{"calls", "everybody", "plans"}, want: "calls everybody plans"},

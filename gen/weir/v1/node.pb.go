@@ -97,7 +97,9 @@ type FollowRequest struct {
 	// Has copy says that the node keeps its customers and blocks from before a restore.
 	HasCopy bool `protobuf:"varint,4,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`
 	// Trail after asks for the trail of a copy, from this time on.
-	TrailAfter    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=trail_after,json=trailAfter,proto3" json:"trail_after,omitempty"`
+	TrailAfter *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=trail_after,json=trailAfter,proto3" json:"trail_after,omitempty"`
+	// Keying is the JSON that says which quotas keep former keys on this node. A new or restored database may lack it.
+	Keying        []byte `protobuf:"bytes,6,opt,name=keying,proto3" json:"keying,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +165,13 @@ func (x *FollowRequest) GetHasCopy() bool {
 func (x *FollowRequest) GetTrailAfter() *timestamppb.Timestamp {
 	if x != nil {
 		return x.TrailAfter
+	}
+	return nil
+}
+
+func (x *FollowRequest) GetKeying() []byte {
+	if x != nil {
+		return x.Keying
 	}
 	return nil
 }
@@ -2640,14 +2649,15 @@ var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16weir/v1/customer.proto\x1a\x14weir/v1/record.proto\"\xef\x01\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16weir/v1/customer.proto\x1a\x14weir/v1/record.proto\"\x87\x02\n" +
 	"\rFollowRequest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x124\n" +
 	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x128\n" +
 	"\tdirectory\x18\x03 \x01(\v2\x1a.weir.v1.DirectoryPositionR\tdirectory\x12\x19\n" +
 	"\bhas_copy\x18\x04 \x01(\bR\ahasCopy\x12;\n" +
 	"\vtrail_after\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"trailAfter\"Q\n" +
+	"trailAfter\x12\x16\n" +
+	"\x06keying\x18\x06 \x01(\fR\x06keying\"Q\n" +
 	"\x0fHistoryPosition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xc8\x05\n" +

@@ -69,8 +69,11 @@ func mayBeSecret(name string) bool {
 
 var stems = []string{"key", "token", "secret", "pass", "pw", "credential", "jwt", "bearer", "auth", "licen"}
 
+// sessionID matches the short names of session cookies: sid, connect.sid, PHPSESSID. An account_sid is an id.
+const sessionID = `(^|\.|(^x|connect|cookie|session).?)sid|(^|php|[_.:-])sess(.?id)?`
+
 var (
-	header = regexp.MustCompile(`(?i)(auth|authori[sz]ation|api.?key|token|cookie|session(.?id)?)(.?(header|value))?\d*$`)
+	header = regexp.MustCompile(`(?i)(auth|authori[sz]ation|api.?key|token|cookie|session(.?id)?|` + sessionID + `)(.?(header|value))?\d*$`)
 	anyKey = regexp.MustCompile(`(?i)^key.?\d*$`)
 )
 

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
@@ -59,6 +58,7 @@ func (b *Book) InForce(ctx context.Context) (*Limits, error) {
 
 // Under returns the limits that other policies would give.
 func (l *Limits) Under(proposed quota.Set) *Limits {
+	proposed = proposed.WithKeying(l.index.Set().Keying)
 	next := newLimits(l.at, quota.NewIndex(proposed, l.index.Overrides()), l.directory)
 	next.past = l.past
 	return next
@@ -167,7 +167,7 @@ func (l *Limits) isOverflow(p *quota.Policy) bool {
 func (l *Limits) offerOf(r *Row, quotas []*quota.Policy) (o Offer) {
 	var plans []quota.Plan
 	for _, p := range quotas {
-		amount, ok := amountOf(l.numbers(p, &r.Account))
+		amount, ok := amountOf(l.index.AccountNumbers(p.ID, &r.Account))
 		if !ok {
 			continue
 		}
@@ -188,17 +188,4 @@ func (l *Limits) offerOf(r *Row, quotas []*quota.Policy) (o Offer) {
 	}
 	o.Planned.Plan = lowest(plans)
 	return o
-}
-
-// numbers returns those of a quota for an account, or nil if nodes would skip the policy.
-func (l *Limits) numbers(p *quota.Policy, a *quota.Account) *quota.Numbers {
-	if len(p.Key) == 0 {
-		limit, _ := l.index.Limit(p.ID, nil)
-		return limit.Numbers
-	}
-
-	// An account has only digests of secret values. Its Redis key finds the override all the same:
-	// that has the key of the record, with the policy in place of the meter.
-	key, _, _ := strings.Cut(a.Key, "#quota")
-	return l.index.BucketNumbers(p.ID, strings.Replace(key, "}:"+a.Meter, "}:"+p.ID, 1))
 }

@@ -111,6 +111,10 @@ func valuesOfKeys(keys []directory.Key) (values []string) {
 // billRows returns the rows whose key holds one of some values.
 func (s *Store) billRows(ctx context.Context, values []string) ([]*bill.Row, error) {
 	entries, err := s.usage.FindByValue(ctx, values)
+	if err == nil {
+		err = s.ledger.HideCredentials(ctx, entries)
+	}
+
 	rows := make([]*bill.Row, len(entries))
 	for i := range entries {
 		rows[i] = entries[i].Row()

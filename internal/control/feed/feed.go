@@ -74,7 +74,7 @@ func (f *Feed) follow(ctx context.Context, s *stream, node Follower, send func(*
 	var (
 		region    = node.Request.GetRegion()
 		known     = position(node.Request.GetPosition())
-		policies  = policyFeed{store: f.Policies, installation: f.Installation, features: node.Features, region: region, address: node.Address}
+		policies  = policyFeed{store: f.Policies, keying: node.Request.GetKeying(), installation: f.Installation, features: node.Features, region: region, address: node.Address}
 		overrides = overrideFeed{store: f.Policies}
 		regions   = regionFeed{region: region}
 		shares    = shareFeed{store: f.Shares, region: region}

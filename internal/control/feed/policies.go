@@ -21,6 +21,7 @@ type policyFeed struct {
 	store                     *policystore.Store
 	installation              installation.Store
 	features, region, address string // of the node
+	keying                    []byte // that the node came with
 	sent                      *int64
 }
 
@@ -38,6 +39,10 @@ func (f *policyFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowRespon
 	if f.sent != nil && *f.sent == set.Revision {
 		return nil
 	}
+	if err := f.store.RestoreKeying(ctx, set, f.keying); err != nil {
+		return err
+	}
+
 	encoded, err := r.round.policies.at(f.features).get(ctx, r, func() (encodedPolicies, error) { return f.encode(ctx, set) })
 	if err != nil {
 		return err

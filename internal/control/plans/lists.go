@@ -73,6 +73,9 @@ func (b *Book) rankBatch(ctx context.Context, f usage.Filter, after *usage.Curso
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := b.Ledger.HideCredentials(ctx, entries); err != nil {
+		return nil, nil, err
+	}
 	entries, more := paging.Cut(entries, rankedAtOnce)
 	if more {
 		next = new(rank(&entries[rankedAtOnce-1]))

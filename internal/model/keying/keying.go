@@ -16,7 +16,7 @@ const (
 	HeadApart                      // HEAD is counted apart from GET
 	WholeIPv6                      // each IPv6 address has its own count
 	MappedApart                    // an IPv4 client in an IPv6 address has a second count
-	NamesInClear                   // rows show the credentials that no policy lists as secret
+	NamesInClear                   // has no effect; 0.12.0 showed credentials in the names of rows
 
 	All = RouteAsSent | HeadApart | WholeIPv6 | MappedApart | NamesInClear
 )

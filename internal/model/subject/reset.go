@@ -52,10 +52,25 @@ func (r Reset) isGroup(name string) bool {
 	if r.namesCaller {
 		return !isCaller(name)
 	}
-	return IsRoute(name) || name == "method" || name == "plan"
+	return isKind(name)
 }
 
-var callerName = regexp.MustCompile(`(?i)^(ip|sub|uid|(customer|tenant|account|user|email)[_.-]?(id|name)?)$`)
+// Doubtful returns an attribute that the caller gave for the key of a policy which the reset leaves, if it
+// may name the caller after all. It returns "" if there is none.
+func (r Reset) Doubtful(p *quota.Policy) string {
+	for _, name := range p.Key {
+		if r.named[name] != "" && !isKind(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// isKind reports whether an attribute is known to name a kind of request or of customer.
+func isKind(name string) bool { return IsRoute(name) || name == "method" || name == "plan" }
+
+var callerName = regexp.MustCompile(`(?i)^(ip|sub|uid|msisdn|(customer|tenant|account|user|email)[_.-]?(id|name)?|` +
+	`(ip|email)[_.-]?address|phone([_.-]?(number|no))?|mobile[_.-]?(phone|number|no)|device[_.-]?id)$`)
 
 // isCaller reports whether an attribute is known to say who is calling.
 func isCaller(name string) bool { return callerName.MatchString(name) || secrecy.InRequest(name) }

@@ -62,6 +62,15 @@ func (f *Follower) setIndex(set quota.Set, generations mark.Generations, overrid
 	f.Limiter.SetPolicies(index)
 }
 
+// encodeKeying returns FollowRequest.Keying, which is empty unless a quota has former keys.
+func (f *Follower) encodeKeying() ([]byte, error) {
+	index := f.Limiter.Index()
+	if index == nil || len(index.Set().Keying.Meters) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(index.Set().Keying)
+}
+
 func (f *Follower) noteUnsaved(c indexChanges) {
 	if f.Snapshot != "" {
 		f.unsaved.add(c)

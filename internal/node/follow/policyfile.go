@@ -27,6 +27,9 @@ func (f *Follower) readPolicies() error {
 	if err != nil {
 		return err
 	}
+	if err := reach.CheckStandalone(policies); err != nil {
+		return err
+	}
 	if err := f.keepUnits(policies); err != nil {
 		return err
 	}

@@ -14,8 +14,13 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c := weirv1connect.NewCoordinatorServiceClient(f.Client, url)
+	keying, err := f.encodeKeying()
+	if err != nil {
+		return err
+	}
 	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{
 		Region: f.Region, Position: f.position.Load(), Directory: f.customers.resumeAt(), HasCopy: f.kept.bytes() != nil, TrailAfter: f.trailAfter(),
+		Keying: keying,
 	})
 	if err != nil {
 		return err

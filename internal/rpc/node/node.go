@@ -98,7 +98,7 @@ func (n Service) namesAQuota(m *weirv1.ResetRequest) bool {
 
 func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
 	index := n.Limiter.Limiter.Index()
-	if n.Record == nil || index == nil {
+	if index == nil {
 		return n.Limiter.Reset(ctx, m)
 	}
 	before := n.look(ctx, m)
@@ -106,7 +106,10 @@ func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*w
 	after := n.look(ctx, m)
 	attributes := n.Limiter.Limiter.Customers.Resolve(m.GetAttributes(), time.Now())
 	if err == nil {
-		response.Warnings = resetWarnings(index.Set(), response.GetPolicies(), before, after)
+		response.Warnings = resetWarnings(index.Set(), subject.NewReset(m.GetAttributes(), attributes), response.GetPolicies(), before, after)
+	}
+	if n.Record == nil {
+		return response, err
 	}
 
 	attempted := response.GetPolicies()
