@@ -233,7 +233,11 @@ func (e *entry) report(outcome error) {
 
 // sizeOf estimates the memory of a queued check.
 func sizeOf(c *weirv1.FinishedCheck) int {
-	const messageBytes, mapBytes, fieldBytes = 320, 256, 40
+	const (
+		messageBytes = 320
+		mapBytes     = 256
+		fieldBytes   = 40
+	)
 
 	size := messageBytes + 2*mapBytes + len(c.GetHolder()) + len(c.GetReceipt())
 	for name, value := range c.GetAttributes() {
