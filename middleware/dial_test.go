@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/drain"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -198,6 +200,28 @@ func TestDial(t *testing.T) {
 	assert.ErrorContains(t, err, "must be host:port")
 	_, err = middleware.DialStream(plain.URL)
 	assert.ErrorContains(t, err, "--grpc")
+}
+
+// The shipped HTTP client has no timeout of its own that would end the wait.
+func TestOnlyIncomingRequestsWaitForALateAnswer(t *testing.T) {
+	t.Parallel()
+	_, service := weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
+	stalled := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		told, _ := strconv.Atoi(r.Header.Get("Connect-Timeout-Ms"))
+		assert.LessOrEqual(t, told, 400)
+		r.Header.Del("Connect-Timeout-Ms")
+
+		background.Sleep(r.Context(), time.Second)
+		service.ServeHTTP(w, r)
+	}))
+	defer stalled.Close()
+	node := middleware.Dial(stalled.URL)
+
+	l := middleware.New(middleware.Config{Node: node, CheckTimeout: time.Minute})
+	assert.Equal(t, http.StatusTooManyRequests, get(l.HTTP(ok), "/").Code)
+
+	_, err := node.Check(t.Context(), &weirv1.CheckRequest{})
+	assert.Equal(t, connect.CodeDeadlineExceeded, connect.CodeOf(err))
 }
 
 func TestANodeMayBeListedWithBothSchemes(t *testing.T) {

@@ -53,10 +53,14 @@ func Dial(c DialConfig) (*Client, error) {
 	}
 	p.checks, p.others = c.clients(p)
 
+	interceptors := []connect.Interceptor{connect.UnaryInterceptorFunc(detachCorrections)}
+	if c.HTTPClient == nil {
+		interceptors = append(interceptors, connect.UnaryInterceptorFunc(limitChecks))
+	}
+
 	client := &Client{
-		LimiterServiceClient: weirv1connect.NewLimiterServiceClient(p, PlaceholderURL,
-			connect.WithInterceptors(connect.UnaryInterceptorFunc(detachCorrections))),
-		finish: appv1connect.NewFinishServiceClient(p, PlaceholderURL),
+		LimiterServiceClient: weirv1connect.NewLimiterServiceClient(p, PlaceholderURL, connect.WithInterceptors(interceptors...)),
+		finish:               appv1connect.NewFinishServiceClient(p, PlaceholderURL),
 	}
 	if c.HTTPClient == nil {
 		client.batcher = &batcher{node: client, streams: newShortStreams(p, c.transport(p))}
@@ -143,7 +147,7 @@ func (c DialConfig) clients(p *pool) (checks, others *http.Client) {
 		return &own, &own
 	}
 	traced := trace.Transport(c.transport(p))
-	return &http.Client{Transport: traced, Timeout: CheckTime}, &http.Client{Transport: traced, Timeout: CorrectionTimeout}
+	return &http.Client{Transport: traced}, &http.Client{Transport: traced, Timeout: CorrectionTimeout}
 }
 
 func (c DialConfig) transport(p *pool) *http.Transport {

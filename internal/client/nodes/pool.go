@@ -32,7 +32,7 @@ type pool struct {
 
 func (p *pool) Do(r *http.Request) (*http.Response, error) {
 	client := p.others
-	check := strings.HasPrefix(r.URL.Path, weirv1connect.LimiterServiceCheckProcedure)
+	check := isCheck(r.URL.Path)
 	if check {
 		client = p.checks
 	}
@@ -64,6 +64,11 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+}
+
+// isCheck is true for Check, CheckBatch and CheckStream.
+func isCheck(procedure string) bool {
+	return strings.HasPrefix(procedure, weirv1connect.LimiterServiceCheckProcedure)
 }
 
 var errExpectsTLS = errors.New("the server expects TLS; use https://")

@@ -27,8 +27,7 @@ func forCheck(ctx context.Context, end time.Time) (context.Context, context.Canc
 	return ctx, cancel
 }
 
-// earlyDeadline reports a deadline before its end. Connect sends that deadline, a node in this process
-// plans by it, and http.Client applies no timeout of its own that is later.
+// earlyDeadline reports a deadline before its end. Connect sends that deadline, and a node in this process plans by it.
 type earlyDeadline struct {
 	context.Context //nolint:containedctx,nolintlint // it is a context
 	told            time.Time

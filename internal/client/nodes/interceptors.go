@@ -34,3 +34,18 @@ func detachCorrections(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 	}
 }
+
+// limitChecks is the interceptor that ends a check after CheckTime. A context with an earlier deadline keeps
+// its own end, and so does that of forCheck. An http.Client's timeout would cut that short.
+func limitChecks(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		deadline, limited := ctx.Deadline()
+		if !isCheck(r.Spec().Procedure) || (limited && time.Until(deadline) <= CheckTime) {
+			return next(ctx, r)
+		}
+
+		ctx, cancel := context.WithTimeout(ctx, CheckTime)
+		defer cancel()
+		return next(ctx, r)
+	}
+}
