@@ -166,7 +166,7 @@ func TestAPeerOlderThanTheLastReleaseIsRefusedWithTheRemedy(t *testing.T) {
 		"--gossip="+testenv.Address(t), "--join="+s.seed, "--coordinator="+s.coordinator, "--redis="+miniredis.RunT(t).Addr(),
 		"--snapshot="+filepath.Join(t.TempDir(), "snapshot"))))
 	err = node.Run(ctx)
-	assert.ErrorContains(t, err, "node b/old (version 0.10.0) "+remedy)
+	assert.ErrorContains(t, err, "node b/old (version 0.11.0) "+remedy)
 }
 
 func TestANodeWithoutACoordinatorUsesStaticTokens(t *testing.T) {
