@@ -165,8 +165,10 @@ func (f flood) run(t *lab.Trial, weir string, duration time.Duration, row lab.Ta
 func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 	name := f.name
 	if f.smallNode {
-		means, remove := limitMemory(c.Nodes[0])
+		c.Nodes[0].Stop()
+		means, remove := limitMemory(&c.Nodes[0].Program)
 		defer remove()
+		defer c.Nodes[0].Kill()
 		name += " by " + means
 		c.Must(c.Nodes[0].Start())
 		c.AwaitReady()
@@ -196,7 +198,7 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 	limit := f.limit.burst + f.limit.perSecond*int(r.took.Seconds())
 	row(name, r.sent, r.passed, limit, r.guesses, r.refused(), r.honest.Took(99), unbilled, executed/float64(r.checks), peak)
 
-	c.Bound(!f.smallNode || peak <= smallNodeMiB, name, "the node grew to %d MiB", peak)
+	c.Bound(!f.smallNode || peak <= smallMiB, name, "the node grew to %d MiB", peak)
 	flooder := traceLimit("flooder", limit, r.flooder.answers)
 	c.BoundFor(flooder, r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
 	if f.nodeHangs {

@@ -36,49 +36,73 @@ type front struct {
 	own, node, ratio, p50, p99 []float64
 }
 
-// proxyCosts floods weir proxy, and then compares it with nginx before the same app and node, in alternating passes.
+// proxyCosts prints the tables of docs/benchmarks.md#weir-proxy.
 func proxyCosts(t *lab.Trial, f *lab.Flags) {
 	weir := f.Weir()
+	selects := f.Only()
+	other := f.String("other", "", "binary of another commit, with whose proxy the table `cost` compares")
 	duration := f.Duration("duration", 5*time.Second, "duration of each pass")
 	runs := f.Int("runs", 5, "how often each set-up is measured")
-	rate := f.Int("rate", 1000, "requests a second while the latency is measured")
+	rate := f.Int("rate", 1000, "requests a second while the latency, or the CPU of a cost, is measured")
 	f.Parse()
+	p := passes{duration: *duration, runs: *runs, rate: *rate}
 
-	row := floodTable(t)
-	for _, connections := range []int{exactConnections, manyConnections} {
-		plainFlood(proxyGateway, connections).run(t, *weir, floodTime, row)
+	if selects("flood") {
+		row := floodTable(t)
+		for _, connections := range []int{exactConnections, manyConnections} {
+			plainFlood(proxyGateway, connections).run(t, *weir, floodTime, row)
+		}
+	}
+	if selects("cost") {
+		t.Run("cost", func(t *lab.Trial) { p.compareCosts(t, *weir, *other) })
 	}
 
-	c := lab.Start(t, *weir, lab.Layout{Regions: 1, Nodes: 1, Policies: proxyPolicies})
+	layout := lab.Layout{Regions: 1, Nodes: 1, Policies: proxyPolicies}
+	if selects("nginx") {
+		t.Run("nginx", func(t *lab.Trial) { p.compareWithNginx(lab.Start(t, *weir, layout)) })
+	}
+	if selects("streams") {
+		c := lab.Start(t, *weir, layout)
+		row := t.Table("callers", "open streams|%d", "the proxy's memory (MiB)|%d", "per stream (KiB)|%d")
+		row(holdStreams(c, "HTTP/2", 10_000)...)
+		row(holdStreams(c, "HTTP/1.1", 9_000)...) // each takes two of the 20,000 file descriptors
+	}
+}
+
+// passes says how set-ups are measured in turn.
+type passes struct {
+	duration   time.Duration
+	runs, rate int
+}
+
+// compareWithNginx puts both before the same app and node.
+func (p passes) compareWithNginx(c *lab.Cluster) {
+	t := c.Trial
 	app := startServer(t, "app", func(addr string) []string {
 		return []string{os.Args[0], "empty", "-listen", addr, "-grpc", "127.0.0.1:0"}
 	})
 	nginx := startNginxFront(c, app)
 	proxy := startProxyFront(c, "weir proxy", app)
 
-	for range *runs {
-		bare := timeRequests(t, app, *rate, *duration)
+	for range p.runs {
+		bare := timeRequests(t, app, p.rate, p.duration)
 		for _, s := range []*front{nginx, proxy} {
-			own, node := s.saturate(c, *duration)
+			own, node := s.saturate(c, p.duration)
 			s.own = append(s.own, own)
 			s.node = append(s.node, node)
 			s.ratio = append(s.ratio, (own+node)/(nginx.own[len(s.own)-1]+nginx.node[len(s.own)-1]))
 
-			through := timeRequests(t, s.addr, *rate, *duration)
+			through := timeRequests(t, s.addr, p.rate, p.duration)
 			s.p50 = append(s.p50, through.Took(50)-bare.Took(50))
 			s.p99 = append(s.p99, through.Took(99)-bare.Took(99))
 		}
 	}
 
-	row = t.Table("in front of the app", "its CPU (µs)|%.0f", "the node's CPU (µs)|%.0f", "both (nginx = 1)|%.2f", "range of runs", "added p50 (ms)|%.2f", "added p99 (ms)|%.2f")
+	row := t.Table("in front of the app", "its CPU (µs)|%.0f", "the node's CPU (µs)|%.0f", "both (nginx = 1)|%.2f", "range of runs", "added p50 (ms)|%.2f", "added p99 (ms)|%.2f")
 	for _, s := range []*front{nginx, proxy} {
 		row(s.name, median(s.own), median(s.node), median(s.ratio), fmt.Sprintf("%.2f to %.2f", slices.Min(s.ratio), slices.Max(s.ratio)), median(s.p50), median(s.p99))
 	}
 	t.Bound(median(proxy.ratio) <= 1, proxy.name, "it and its node take %.2f times the CPU of nginx and its node", median(proxy.ratio))
-
-	row = t.Table("callers", "open streams|%d", "the proxy's memory (MiB)|%d", "per stream (KiB)|%d")
-	row(holdStreams(c, "HTTP/2", 10_000)...)
-	row(holdStreams(c, "HTTP/1.1", 9_000)...) // each takes two of the 20,000 file descriptors
 }
 
 // startNginxFront runs the shipped site, changed to keep its connections to the app as weir proxy does.

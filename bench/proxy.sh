@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# weir proxy under a flood, its CPU and latency beside those of nginx, and its memory with open streams.
-# Prints tables of docs/benchmarks.md; takes four minutes. Linux only, with a ulimit -n of 20,000.
+# weir proxy under a flood, its CPU and latency beside those of nginx, the CPU of a reported cost, and its memory with open streams.
+# Prints tables of docs/benchmarks.md; takes five minutes. Linux only, with a ulimit -n of 20,000.
 #
 #	FOR=5s      the duration of each pass
 #	RUNS=5      how often each set-up is measured
-#	RATE=1000   requests a second while the latency is measured
+#	RATE=1000   requests a second while the latency, or the CPU of a cost, is measured
+#	ONLY=cost   selects tables: flood, cost, nginx or streams
+#	-other FILE adds the proxy of another build to the table of costs
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
@@ -14,4 +16,4 @@ need openssl openssl
 need_postgres
 
 machine
-experiment proxy
+experiment proxy "$@"

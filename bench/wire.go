@@ -24,6 +24,8 @@ type wire struct {
 	addr    string
 	conn    net.Conn // nil while closed
 	answers *bufio.Reader
+	// forget stops waiting for the context that would close conn.
+	forget func() bool
 }
 
 func oneAddress(last byte) func(int) net.IP {
@@ -46,23 +48,36 @@ func openWires(ctx context.Context, t *lab.Trial, addr string, count int, from f
 func (w *wire) open(ctx context.Context) error {
 	conn, err := w.dialer.DialContext(ctx, "tcp", w.addr)
 	if err == nil {
-		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		w.forget = context.AfterFunc(ctx, func() { _ = conn.Close() })
 		w.conn = conn
 		w.answers = bufio.NewReader(conn)
 	}
 	return err
 }
 
-// exchange sends the text of a request, and copies the body of its answer.
-func (w *wire) exchange(ctx context.Context, request string, body io.Writer) (status int, header http.Header, err error) {
+func (w *wire) close() {
+	if w.conn != nil {
+		w.forget()
+		_ = w.conn.Close()
+		w.conn = nil
+	}
+}
+
+// begin sends the text of a request, and reads the head of its answer.
+func (w *wire) begin(ctx context.Context, request string) (*http.Response, error) {
 	if w.conn == nil {
 		if err := w.open(ctx); err != nil {
-			return 0, nil, err
+			return nil, err
 		}
 	}
 	_ = w.conn.SetDeadline(time.Now().Add(wirePatience))
 	_, _ = io.WriteString(w.conn, request) // after a failure of either, reading fails too
-	res, err := http.ReadResponse(w.answers, nil)
+	return http.ReadResponse(w.answers, nil)
+}
+
+// exchange is begin, and copies the body of the answer.
+func (w *wire) exchange(ctx context.Context, request string, body io.Writer) (status int, header http.Header, err error) {
+	res, err := w.begin(ctx, request)
 	if err == nil {
 		defer res.Body.Close()
 		status = res.StatusCode
@@ -70,10 +85,19 @@ func (w *wire) exchange(ctx context.Context, request string, body io.Writer) (st
 		_, err = io.Copy(body, res.Body)
 	}
 	if err != nil || res.Close {
-		_ = w.conn.Close()
-		w.conn = nil
+		w.close()
 	}
 	return status, header, err
+}
+
+// answer is exchange for a request that was due at some time, and that the app answers with 200.
+func (w *wire) answer(ctx context.Context, request string, due time.Time) chaos.Answer {
+	status, _, err := w.exchange(ctx, request, io.Discard)
+	return answerOf(due, status, err)
+}
+
+func answerOf(sent time.Time, status int, err error) chaos.Answer {
+	return chaos.Answer{Sent: sent, Done: time.Now(), Allowed: status == http.StatusOK, Err: err, Source: statusSource(status)}
 }
 
 // senders are connections that each send one request after the other.
@@ -104,7 +128,7 @@ func sendTogether(t *lab.Trial, addr string, duration time.Duration, kinds ...se
 	took = time.Since(began)
 
 	for k := range results {
-		results[k].Verdict = chaos.Count(slices.Concat(results[k].answers...))
+		results[k] = resultOf(results[k].answers...)
 	}
 	return results, took
 }
@@ -133,6 +157,19 @@ func statusSource(status int) string { return "HTTP " + strconv.Itoa(status) }
 type senderResult struct {
 	chaos.Verdict
 	answers [][]chaos.Answer // by connection
+}
+
+func resultOf(connections ...[]chaos.Answer) senderResult {
+	return senderResult{Verdict: chaos.Count(slices.Concat(connections...)), answers: connections}
+}
+
+func (r senderResult) withStatus(status int) (count int) {
+	for _, a := range slices.Concat(r.answers...) {
+		if a.Source == statusSource(status) {
+			count++
+		}
+	}
+	return count
 }
 
 // traceRefused takes each connection for a customer, and marks the requests that did not pass.

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+// These are the rows of chaos/proxy.sh at a twentieth of their size. The proxy has the default flags.
+// The node waits longer for Redis, since its failure mode would otherwise decide on a busy machine.
+func TestTheProxyHoldsItsLimitsUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs PostgreSQL and Redis")
+	}
+	t.Parallel()
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	layout := proxyLayout()
+	layout.PostgresSettings = nil
+	layout.Env = []string{"WEIR_STORE_DEADLINE=5s"}
+
+	play := lab.Command(func(trial *lab.Trial, _ *lab.Flags) {
+		trial.Details = t.Output()
+		loadConditions{shrink: 20, busy: true}.play(lab.Start(trial, weir, layout), func(string) bool { return true })
+	})
+	require.NoError(t, play.Execute(t.Context(), t.Output(), "proxy-loads", nil))
+}

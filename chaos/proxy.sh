@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Floods, costs, streams and idle connections through weir proxy, with default flags. The app counts what passes.
+# Prints a table of docs/chaos.md, and exits with 1 if a bound is broken. Takes two minutes.
+# It always runs on processes. Linux only, with a ulimit -n of 20,000.
+#
+#	-only REGEXP  selects rows by their first column, for example 'costs|streams'
+#	-busy         runs a busy loop on each core, and drops the bounds on time and CPU
+#	-capped       limits the proxy's memory to 256 MiB
+#	-shrink 10    divides the connections, rates and durations
+#	-weir FILE    another build to test
+cd "$(dirname "$0")/.."
+. chaos/processes.sh
+need_postgres
+
+machine
+experiment proxy-loads "$@"
