@@ -24,7 +24,7 @@ var commands = map[string]lab.Command{
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds,
 	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess, "proxy": proxyCosts,
 	"outages": playOutages, "flood": playFloods, "includes": compareIncludes, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
-	"busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "zone-shift": playZoneShift, "new-region": playNewRegion,
+	"proxy-loads": playProxyLoads, "busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "zone-shift": playZoneShift, "new-region": playNewRegion,
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale, "quota-period-start": quotas.PeriodStart,
 	// A replay of recorded traffic, which needs no servers.
 	"stops": replayStops,
