@@ -96,7 +96,7 @@ func (c *Client) Close() error {
 
 // Do runs each call on the shard of its key. Each failed call has an error. One of them
 // is returned, which wraps quota.ErrNotApplied only if all of them do.
-// It returns by take.Deadline, if the context has one.
+// It returns by take.Deadline, if the context has one, unless the node itself has already missed that.
 func (c *Client) Do(ctx context.Context, calls ...*Call) (err error) {
 	if trace.Sampled(ctx) {
 		span := c.startSpan(ctx, calls)
@@ -111,13 +111,17 @@ func (c *Client) Do(ctx context.Context, calls ...*Call) (err error) {
 		call.missing = &missing
 		call.since = now
 	}
-	if hasDeadline && !now.Before(deadline) {
+	if hasDeadline && isDue(deadline) {
 		abandonAll(calls)
 	} else {
 		c.queue(ctx, calls)
 	}
 	if hasDeadline {
-		timer := time.AfterFunc(time.Until(deadline), func() { abandonAll(calls) })
+		timer := time.AfterFunc(time.Until(deadline), func() {
+			if isDue(deadline) {
+				abandonAll(calls)
+			}
+		})
 		defer timer.Stop()
 	}
 	missing.Wait()
@@ -144,6 +148,16 @@ func (c *Client) queue(ctx context.Context, calls []*Call) {
 	for s, batch := range byShard {
 		s.add(batch...)
 	}
+}
+
+// missedAfter exceeds the time that a check keeps for its answer.
+const missedAfter = 20 * time.Millisecond
+
+// isDue reports whether giving up now still answers the caller in time. A node that was paused is late anyway.
+// It then waits for Redis as for a caller without a deadline, since a caller who still waits needs the true answer.
+func isDue(deadline time.Time) bool {
+	late := time.Since(deadline)
+	return late >= 0 && late < missedAfter
 }
 
 func abandonAll(calls []*Call) {

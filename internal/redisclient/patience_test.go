@@ -88,3 +88,15 @@ func TestACallersDeadlineEndsItsWaitForABusyShard(t *testing.T) {
 		assert.NoError(t, get(t, c, "k").Err())
 	})
 }
+
+func TestANodeThatHasMissedTheDeadlineStillAsksRedis(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := (&server{}).connect(t)
+		ask := func(late time.Duration) error {
+			return c.Do(take.WithDeadline(t.Context(), time.Now().Add(-late)), NewCall(t.Context(), "k", "get", "k"))
+		}
+
+		assert.NoError(t, ask(400*ms))
+		assert.ErrorIs(t, ask(5*ms), take.ErrDeadline, "the caller can still be answered in time")
+	})
+}
