@@ -16,7 +16,7 @@ var errNoCheck = errors.New("the context holds no check; set Config.Corrections 
 //
 // A request can be settled or refunded once, also after it has ended or was cancelled. Both calls may
 // wait for other regions. If one fails because no node has taken it, the Limiter sends it again for
-// up to 5 minutes; repeating the call is safe too. If the request's check got no answer, nothing is
+// up to 5 minutes; until then, only the same call can be repeated. If the request's check got no answer, nothing is
 // refunded and only the cost above the estimate is charged.
 func Settle(ctx context.Context, used Cost) error {
 	r := client.RequestIn(ctx)

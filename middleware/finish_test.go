@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -46,6 +48,7 @@ type remoteNode struct {
 const (
 	down            = "is down"
 	losesAnswers    = "loses its answers to corrections"
+	notFound        = "is not found by its ingress"
 	slowCorrections = "takes 2 s for a correction"
 )
 
@@ -78,6 +81,11 @@ func (n *remoteNode) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	time.Sleep(time.Millisecond)
 	w := httptest.NewRecorder()
+	if fault == notFound {
+		http.NotFound(w, r)
+		return w.Result(), nil
+	}
+
 	n.mux.ServeHTTP(w, r)
 	if ends && fault == losesAnswers && w.Code == http.StatusOK {
 		return nil, syscall.ECONNRESET
@@ -168,7 +176,7 @@ func TestARequestEndsWithOneMessage(t *testing.T) {
 }
 
 func TestEndsOutlastAnOutage(t *testing.T) {
-	for _, fault := range []string{down, losesAnswers} {
+	for _, fault := range []string{down, losesAnswers, notFound} {
 		t.Run(fault, func(t *testing.T) {
 			withEachVersion(t, func(t *testing.T, n *remoteNode, l *middleware.Limiter, hasFinish bool) {
 				outage := time.Now().Add(time.Second)
@@ -178,7 +186,7 @@ func TestEndsOutlastAnOutage(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				before := n.callsSoFar()
 				time.Sleep(10 * time.Second)
-				if hasFinish {
+				if hasFinish && fault != notFound {
 					assert.InDelta(t, 2*10, n.callsSoFar()-before, 2, "each lane tries once a second")
 				}
 
@@ -227,6 +235,41 @@ func TestSlotsDoNotWaitForSlowCorrections(t *testing.T) {
 	})
 }
 
+// With all their places, the checks would run six times as fast as their corrections.
+func TestRequestsSlowDownBeforeTheQueueOverflows(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		attributes := map[string]string{}
+		for i := range 8 {
+			attributes[strconv.Itoa(i)] = strings.Repeat("x", 2000)
+		}
+		large := func(context.Context) map[string]string { return attributes }
+		n := &unevenNode{}
+		l := middleware.New(middleware.Config{Node: n, Identify: large, Corrections: true})
+
+		offer(8000, 0, func(int) int { return get(reporting(l, func() {}), "/").Code })
+		require.NoError(t, l.Flush(t.Context()))
+		assert.EqualValues(t, 8000, n.settled.Load())
+		assert.Zero(t, l.Stats())
+	})
+}
+
+// unevenNode takes 50 ms for a check, and 150 ms for a Settle.
+type unevenNode struct {
+	weirv1connect.UnimplementedLimiterServiceHandler
+	settled atomic.Int64
+}
+
+func (*unevenNode) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	time.Sleep(50 * time.Millisecond)
+	return &weirv1.CheckResponse{Allowed: new(true)}, nil
+}
+
+func (n *unevenNode) Settle(context.Context, *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	time.Sleep(150 * time.Millisecond)
+	n.settled.Add(1)
+	return &weirv1.SettleResponse{}, nil
+}
+
 func TestASettleThatFailsSaysSoAtOnceAndIsSentAgain(t *testing.T) {
 	withEachVersion(t, func(t *testing.T, n *remoteNode, l *middleware.Limiter, _ bool) {
 		get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -234,6 +277,7 @@ func TestASettleThatFailsSaysSoAtOnceAndIsSentAgain(t *testing.T) {
 			began := time.Now()
 			assert.ErrorIs(t, middleware.Settle(r.Context(), tokens(7)), syscall.ECONNREFUSED)
 			assert.ErrorIs(t, middleware.Settle(r.Context(), tokens(7)), syscall.ECONNREFUSED)
+			assert.ErrorContains(t, middleware.Refund(r.Context()), "only that one can be repeated")
 			assert.Zero(t, time.Since(began))
 		})), "/")
 
@@ -244,6 +288,30 @@ func TestASettleThatFailsSaysSoAtOnceAndIsSentAgain(t *testing.T) {
 		n.set("")
 		require.NoError(t, l.Flush(t.Context()))
 		assert.Equal(t, [2]int64{7, 0}, n.used(t))
+	})
+}
+
+func TestANegativeCostOfAnUndecidedRequestIsInvalid(t *testing.T) {
+	withEachVersion(t, func(t *testing.T, n *remoteNode, l *middleware.Limiter, _ bool) {
+		n.set(down)
+		get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			n.set("")
+			assert.Equal(t, connect.CodeInvalidArgument, connect.CodeOf(middleware.Settle(r.Context(), tokens(-1))))
+			assert.NoError(t, middleware.Settle(r.Context(), tokens(7)))
+		})), "/")
+		assert.Equal(t, [2]int64{7, 0}, n.used(t))
+	})
+}
+
+func TestSlowSettlementsInProcessHoldUpNoOther(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l := middleware.New(middleware.Config{Node: &unevenNode{}, Corrections: true})
+		_, slowest := offer(100, time.Millisecond, func(int) int {
+			return get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				assert.NoError(t, middleware.Settle(r.Context(), tokens(7)))
+			})), "/").Code
+		})
+		assert.Equal(t, 200*time.Millisecond, slowest)
 	})
 }
 

@@ -31,7 +31,7 @@ const DefaultTimeout = 2 * time.Second
 const directWait = nodes.CheckTime / 4
 
 // maxRenewals run at a time. Streams that began together would otherwise open a connection each.
-const maxRenewals = 64
+const maxRenewals = 512
 
 // Node is a middleware.Node.
 type Node interface {
@@ -60,11 +60,10 @@ type Client struct {
 
 // New returns a client of a node. finisher is nil for a node that has no Finish.
 func New(node Node, finisher finishes.Finisher, timeout time.Duration) *Client {
-	waiting := backlog.New(timeout)
-	return &Client{
-		node: node, timeout: timeout,
-		backlog: waiting, finishes: finishes.New(node, finisher, waiting.Busy), renewals: make(chan struct{}, maxRenewals),
-	}
+	c := &Client{node: node, timeout: timeout, renewals: make(chan struct{}, maxRenewals)}
+	c.finishes = finishes.New(node, finisher, func() bool { return c.backlog.Busy() })
+	c.backlog = backlog.New(timeout, c.finishes.Behind)
+	return c
 }
 
 // Stats returns the counts since New.

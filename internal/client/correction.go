@@ -28,11 +28,11 @@ type Correction struct {
 	Units  map[string]int64
 }
 
-// Corrected reports whether a correction of the request has succeeded, or is under way.
+// Corrected reports whether a correction of the request has succeeded, or is queued.
 func (r *Request) Corrected() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.corrected
+	return r.correction != nil
 }
 
 // CorrectAtEnd has the next call of End send a correction, for which nobody waits.
@@ -58,27 +58,46 @@ func (r *Request) correct(ctx context.Context, c Correction, complete func(*fini
 		return fmt.Errorf("the node (%T) has no Settle and Refund methods", r.client.node)
 	}
 
-	r.mu.Lock()
-	repeated := r.corrected
-	r.corrected = true
-	item := r.itemLocked(&c)
-	if !repeated && item.Check != nil {
-		complete(&item)
+	item, err := r.beginCorrection(c, complete)
+	if item.Check == nil {
+		return err
 	}
-	r.mu.Unlock()
+	err = r.sendAndWait(ctx, item)
 
-	switch {
-	case repeated:
-		return errors.New("the request is already settled or refunded")
-	case item.Check == nil:
-		return nil
-	}
-
-	err := r.sendAndWait(ctx, item)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.corrected = err == nil
+	r.repeatable = errors.Is(err, finishes.ErrQueued)
+	if err != nil && !r.repeatable {
+		r.correction = nil
+	}
 	return err
+}
+
+// beginCorrection refuses another correction than the one that is queued. They would share an id, and either could arrive first.
+func (r *Request) beginCorrection(c Correction, complete func(*finishes.Item)) (finishes.Item, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	switch {
+	case r.correction == nil:
+	case !r.repeatable:
+		return finishes.Item{}, errors.New("the request is already settled or refunded")
+	case !r.correction.equal(c):
+		return finishes.Item{}, errors.New("another settlement or refund of the request has failed, and is being sent again; only that one can be repeated")
+	}
+	r.correction = &Correction{Refund: c.Refund, Plain: cloneCost(c.Plain), Units: maps.Clone(c.Units)}
+	r.repeatable = false
+
+	item := r.itemLocked(&c)
+	if item.Check != nil {
+		complete(&item)
+	}
+	return item, nil
+}
+
+func (c *Correction) equal(other Correction) bool {
+	samePlain := c.Plain == other.Plain || (c.Plain != nil && other.Plain != nil && *c.Plain == *other.Plain)
+	return c.Refund == other.Refund && samePlain && maps.Equal(c.Units, other.Units)
 }
 
 func (r *Request) sendAndWait(ctx context.Context, item finishes.Item) error {
@@ -95,7 +114,7 @@ func (r *Request) sendAndWait(ctx context.Context, item finishes.Item) error {
 	case err := <-corrected:
 		return err
 	case <-expired:
-		return fmt.Errorf("no node has answered, and the correction is sent again later: %w", context.DeadlineExceeded)
+		return fmt.Errorf("%w; %w", context.DeadlineExceeded, finishes.ErrQueued)
 	}
 }
 
@@ -134,7 +153,7 @@ func lowerEstimates(m *weirv1.FinishedCheck) {
 		m.Estimate = new(min(*cmp.Or(m.Estimate, new(int64(1))), m.GetCost()))
 	}
 	for unit, cost := range m.GetCosts() {
-		if m.GetEstimates()[unit] > cost {
+		if estimate, ok := m.GetEstimates()[unit]; ok && estimate > cost {
 			m.Estimates[unit] = cost
 		}
 	}

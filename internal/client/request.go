@@ -45,8 +45,10 @@ type Request struct {
 	renewal *time.Timer
 	// atEnd is the correction that the next End sends.
 	atEnd *Correction
-	// corrected lasts from the start of a correction, unless that fails.
-	corrected bool
+	// correction is that of Correct, unless the queue has given it up.
+	correction *Correction
+	// repeatable says that its caller got an error, while the queue goes on trying.
+	repeatable bool
 }
 
 // Track returns the request of a check, and renews any slots until its end. res is nil without a decision.

@@ -16,6 +16,8 @@ import (
 const (
 	maxInFlight = 256
 	minInFlight = 8
+	// yieldingInFlight is the bound while checks give way.
+	yieldingInFlight = 32
 	// maxOrdinary and maxFlooding bound the waiting checks of each kind.
 	maxOrdinary = 5000
 	maxFlooding = 15_000
@@ -47,6 +49,8 @@ const (
 
 // Backlog is safe for concurrent use.
 type Backlog struct {
+	givesWay func() bool
+
 	mu       sync.Mutex
 	inFlight int
 	waiting  turns
@@ -58,8 +62,9 @@ type Backlog struct {
 }
 
 // New returns a backlog that gives up on the nodes when they have been silent for timeout.
-func New(timeout time.Duration) *Backlog {
-	return &Backlog{waiting: newTurns(), breaker: breaker{timeout: timeout}}
+// It keeps fewer checks in flight while givesWay says so, which must not block.
+func New(timeout time.Duration, givesWay func() bool) *Backlog {
+	return &Backlog{givesWay: givesWay, waiting: newTurns(), breaker: breaker{timeout: timeout}}
 }
 
 // Busy reports whether checks are waiting.
@@ -168,7 +173,13 @@ func (b *Backlog) shedOverdueLocked() {
 	}
 }
 
-func (b *Backlog) placesLocked() int { return maxInFlight - int(b.withheld) }
+func (b *Backlog) placesLocked() int {
+	places := maxInFlight - int(b.withheld)
+	if b.givesWay() {
+		return min(places, yieldingInFlight)
+	}
+	return places
+}
 
 // adaptLocked halves the places over a round of checks that were too many, and adds one for a round of decisions.
 // Otherwise many processes together could send a node so much that it answers nothing in time.

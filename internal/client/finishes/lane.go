@@ -37,7 +37,8 @@ type lane struct {
 	gathered time.Time
 	// gathering says that a timer will call send.
 	gathering bool
-	inFlight  int
+	// inFlight counts the batches apart from the retry, and unanswered the entries in any batch that have no result yet.
+	inFlight, unanswered int
 
 	// failed entries wait for the lane's one retry.
 	failed []*entry
@@ -54,8 +55,13 @@ const (
 	backingOff
 )
 
+// hasRoom bounds the calls in flight. Without Finish each entry is a call, so a few slow ones hold up no others.
 func (l *lane) hasRoom() bool {
-	return l.inFlight < fewerBatches || (l.inFlight < maxBatches && !l.givesWay())
+	batches := l.inFlight
+	if l.queue.sender.finisher == nil {
+		batches = l.unanswered / maxBatchEntries
+	}
+	return batches < fewerBatches || (batches < maxBatches && !l.givesWay())
 }
 
 // sendsAtOnce reports whether an urgent entry would be in flight as soon as it is added.
@@ -159,10 +165,11 @@ func (l *lane) takeBatch(list *[]*entry) (batch []*entry) {
 		e := (*list)[taken]
 		if now.After(e.expires) {
 			l.entries--
-			l.queue.giveUpLocked(context.Background(), e, errors.Join(errExpired, e.failure))
+			l.queue.giveUpLocked(context.Background(), e, errExpired)
 			continue
 		}
 		batch = append(batch, e)
+		l.unanswered++
 		size += e.bytes
 	}
 
@@ -181,6 +188,7 @@ func (l *lane) attempt(batch []*entry, done func(progress bool)) {
 			defer q.mu.Unlock()
 
 			l.entries--
+			l.unanswered--
 			progress = q.recordLocked(ctx, e, r) || progress
 		})
 	})

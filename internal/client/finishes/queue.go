@@ -19,6 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/finish"
 )
 
@@ -29,6 +30,9 @@ const (
 	// retryFor is half of the time for which a node recognises a repeat.
 	retryFor = 5 * time.Minute
 )
+
+// ErrQueued is part of an error that is not final.
+var ErrQueued = errors.New("it is sent again for up to 5 minutes")
 
 var errFull = errors.New("too many ended requests are waiting for a node")
 
@@ -41,7 +45,7 @@ type Item struct {
 	// Freed is closed when the slots are free, or a node has failed to free them. It may be nil.
 	Freed chan<- struct{}
 	// Corrected receives the outcome of the correction. It may be nil, and otherwise needs a buffer.
-	// After an error that is not final, the queue goes on trying.
+	// After ErrQueued, the queue goes on trying.
 	Corrected chan<- error
 }
 
@@ -61,6 +65,8 @@ type Queue struct {
 	sender *sender
 	log    throttle.Log
 	lost   atomic.Int64
+	// behind says that bytes is above half of maxBytes.
+	behind atomic.Bool
 
 	mu                    sync.Mutex
 	releases, corrections lane
@@ -69,20 +75,23 @@ type Queue struct {
 	emptied chan struct{}
 }
 
-// New returns a queue in front of a node. Its finisher may be nil. Corrections give way while checksWait says so.
+// New returns a queue in front of a node. Its finisher may be nil. Corrections give way while checksWait says so, unless the queue is behind.
 func New(node finish.Node, finisher Finisher, checksWait func() bool) *Queue {
 	q := &Queue{sender: &sender{node: node, finisher: finisher}, maxBytes: memory.Fit(maxBytes, maxBytesAt)}
 	q.releases = lane{queue: q, givesWay: func() bool { return false }}
-	q.corrections = lane{queue: q, givesWay: func() bool { return q.bytes < q.maxBytes/2 && checksWait() }}
+	q.corrections = lane{queue: q, givesWay: func() bool { return !q.Behind() && checksWait() }}
 	return q
 }
 
 // Lost counts the releases and corrections that the queue has given up.
 func (q *Queue) Lost() int64 { return q.lost.Load() }
 
+// Behind reports whether the queue is half full. New checks must then give way, or it would overflow while the nodes are up.
+func (q *Queue) Behind() bool { return q.behind.Load() }
+
 // Add queues an item, and does not block. The queue owns the item's message from then on.
 func (q *Queue) Add(ctx context.Context, item Item) {
-	e := &entry{Item: item, expires: time.Now().Add(retryFor)}
+	e := &entry{Item: item, expires: time.Now().Round(0).Add(retryFor)} // the monotonic clock stands still while a host is suspended
 	if item.Freed != nil || item.Corrected != nil {
 		e.ctx = ctx
 	}
@@ -145,10 +154,10 @@ func (q *Queue) concludeLocked(ctx context.Context, e *entry, err error) (dealtW
 	switch {
 	case err == nil:
 		q.removeLocked(e, nil)
-	case isFinal(err):
+	case nodes.Invalid(err):
 		q.giveUpLocked(ctx, e, err)
 	default:
-		q.laneOf(e).keep(e, fmt.Errorf("%w (it is sent again for up to %.0f minutes)", err, retryFor.Minutes()))
+		q.laneOf(e).keep(e, fmt.Errorf("%w; %w", err, ErrQueued))
 		return false
 	}
 	return true
@@ -169,11 +178,13 @@ func (q *Queue) giveUpLocked(ctx context.Context, e *entry, cause error) {
 func (q *Queue) holdLocked(e *entry) {
 	e.bytes = sizeOf(e.Check)
 	q.bytes += e.bytes
+	q.behind.Store(q.bytes > q.maxBytes/2)
 }
 
 func (q *Queue) removeLocked(e *entry, outcome error) {
 	e.report(outcome)
 	q.bytes -= e.bytes
+	q.behind.Store(q.bytes > q.maxBytes/2)
 
 	if q.bytes == 0 && q.emptied != nil {
 		close(q.emptied)

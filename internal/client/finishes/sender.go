@@ -117,8 +117,3 @@ func lacksFinish(err error) bool {
 	code := connect.CodeOf(err)
 	return code == connect.CodeUnimplemented || code == connect.CodePermissionDenied
 }
-
-// isFinal reports an error that no retry can mend.
-func isFinal(err error) bool {
-	return nodes.Invalid(err) || connect.CodeOf(err) == connect.CodeUnimplemented
-}
