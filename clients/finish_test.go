@@ -47,13 +47,13 @@ func TestInteropManyRequestsEndTogether(t *testing.T) {
 			relay := startCountingRelay(t, node.Addr)
 			app := start(t, securedRegion{nodes: []*harness.Server{{URL: relay.url}}})
 
-			t.Run("costs are billed on a bounded number of connections", func(t *testing.T) {
+			t.Run("costs are billed on a few connections", func(t *testing.T) {
 				c := gather(t, app, node, "/cost")
 				relay.opened.Store(0)
 
 				assert.Equal(t, crowd, c.end(t).served)
 				c.awaitUse(t, map[string]int64{"bill": 3 * crowd})
-				assert.Less(t, relay.opened.Load(), int64(2*128), "128 are in flight, and some that fall idle are opened again")
+				assert.LessOrEqual(t, relay.opened.Load(), int64(5))
 			})
 
 			t.Run("failures are refunded and their slots freed on a few connections", func(t *testing.T) {
@@ -66,21 +66,30 @@ func TestInteropManyRequestsEndTogether(t *testing.T) {
 				assert.LessOrEqual(t, relay.opened.Load(), int64(10))
 			})
 
-			t.Run("while the node restarts, they share their retries", func(t *testing.T) {
-				c := gather(t, app, node, "/fail")
-				node.Stop()
-				c.end(t)
+			for _, row := range []struct {
+				name, path string
+				retries    int64
+				used       map[string]int64
+			}{
+				{"refunds and releases", "/fail", 12, map[string]int64{"bill": 0, "slots": 0}},
+				{"costs", "/cost", 4, map[string]int64{"bill": 3 * crowd}},
+			} {
+				t.Run("while the node is down, "+row.name+" share their retries", func(t *testing.T) {
+					c := gather(t, app, node, row.path)
+					node.Stop()
+					assert.Zero(t, c.end(t).served, "settle raises, so the handlers of costs fail too")
 
-				// Each of two lanes pauses for half a second or more, and then makes two attempts.
-				relay.opened.Store(0)
-				began := time.Now()
-				require.Eventually(t, func() bool { return relay.opened.Load() >= 12 }, time.Minute, 10*time.Millisecond)
-				assert.Less(t, float64(relay.opened.Load()), 20+8*time.Since(began).Seconds())
+					// Each of two lanes pauses for half a second or more, and then makes two attempts.
+					relay.opened.Store(0)
+					began := time.Now()
+					require.Eventually(t, func() bool { return relay.opened.Load() >= row.retries }, time.Minute, 10*time.Millisecond)
+					assert.Less(t, float64(relay.opened.Load()), 20+8*time.Since(began).Seconds())
 
-				require.NoError(t, node.Start())
-				require.NoError(t, node.AwaitReady(t.Context()))
-				c.awaitUse(t, map[string]int64{"bill": 0, "slots": 0})
-			})
+					require.NoError(t, node.Start())
+					require.NoError(t, node.AwaitReady(t.Context()))
+					c.awaitUse(t, row.used)
+				})
+			}
 		})
 	}
 }

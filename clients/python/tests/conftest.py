@@ -46,6 +46,9 @@ class FakeNode(ThreadingHTTPServer):
         self.closed: set[tuple[str, int]] = set()
         self.answering = threading.Event()
         self.answering.set()
+        self.stalled: str | None = None
+        """A method whose answers wait for `resumed`."""
+        self.resumed = threading.Event()
 
     def methods(self) -> list[str]:
         return [method for method, _ in self.calls]
@@ -76,7 +79,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.server.calls.append((method, message))
         self.server.timeouts_ms.append(int(self.headers["Connect-Timeout-Ms"]))
         self.server.connections.add(self.client_address)
-        answering.wait()
+        (self.server.resumed if method == self.server.stalled else answering).wait()
         body = json.dumps(reply).encode()
         with suppress(ConnectionError):
             self.send_response_only(status)

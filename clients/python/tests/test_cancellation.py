@@ -6,7 +6,7 @@ from functools import partial
 
 import anyio
 import pytest
-from conftest import PATIENT, FakeNode
+from conftest import PATIENT, FakeNode, until
 
 import weir
 
@@ -59,11 +59,14 @@ async def test_only_the_same_correction_may_follow_a_cancelled_one(node: str, us
 
 
 async def test_a_failure_that_nobody_awaits_is_reported(fake: FakeNode) -> None:
-    fake.replies["Refund"] = (503, {})
+    fake.replies["Finish"] = (503, {})
     errors = []
     async with weir.AsyncClient(fake.url, timeout=PATIENT, on_error=errors.append) as client:
         await cancel_scope(partial(client.refund, await client.check({})))
+        await asyncio.to_thread(until, lambda: errors)
+        del fake.replies["Finish"]
 
+    assert fake.methods()[-1] == "Refund"
     assert [type(error) for error in errors] == [weir.UnavailableError]
 
 

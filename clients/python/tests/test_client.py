@@ -92,17 +92,12 @@ def test_hold_renews_and_reports_a_lost_slot(connect: Connect, fake: FakeNode) -
     assert len({message["holder"] for _, message in fake.calls}) == 1
 
 
-def test_corrections_carry_the_receipt_and_can_be_repeated(connect: Connect, fake: FakeNode) -> None:
-    fake.replies = {"Check": (200, {"allowed": True, "receipt": "opaque", "checkedAtMs": "17"}), "Settle": DOWN}
+def test_corrections_carry_the_receipt(connect: Connect, fake: FakeNode) -> None:
+    fake.replies = {"Check": (200, {"allowed": True, "receipt": "opaque", "checkedAtMs": "17"})}
     client = connect(fake.url)
-    result = client.check({})
-    with pytest.raises(weir.UnavailableError):
-        client.settle(result, cost=3)
-    del fake.replies["Settle"]
-    client.settle(result, cost=3)
+    client.settle(client.check({}), cost=3)
     client.refund(client.check({}))
-    assert fake.methods() == ["Check", "Settle", "Settle", "Settle", "Check", "Refund"]
-    assert fake.calls[1] == fake.calls[2] == fake.calls[3]
+    assert fake.methods() == ["Check", "Settle", "Check", "Refund"]
     assert {(m["receipt"], m["checkedAtMs"]) for method, m in fake.calls if method != "Check"} == {("opaque", "17")}
     assert len(fake.connections) == 1
 

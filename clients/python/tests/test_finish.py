@@ -1,16 +1,18 @@
-"""The queue of releases and refunds. clients/finish_test.go plays it under load, against a real node."""
+"""The queue of releases and corrections. clients/finish_test.go plays it under load, against a real node."""
 
+import pickle
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 from conftest import PATIENT, Connect, FakeNode, until
 
 import weir
-from weir import _finish_queue, _finisher
+from weir import _async_client, _finish_queue, _finisher, _renewals
 
 SLOT = (200, {"allowed": True, "holder": "h", "leaseMs": "600000", "receipt": "opaque", "checkedAtMs": "17"})
 DOWN = (503, {"code": "unavailable", "message": "not ready"})
@@ -57,6 +59,74 @@ def test_only_an_invalid_check_is_not_retried(
 
     assert ("Release" in fake.methods()) == retried
     assert [type(error) for error in errors] == [weir.UnavailableError if retried else weir.InvalidRequestError]
+
+
+def test_a_failed_settlement_is_raised_and_retried(connect: Connect, fake: FakeNode, errors: list) -> None:
+    fake.replies["Finish"] = DOWN
+    client = connect(fake.url, on_error=errors.append)
+    result = client.check({})
+    with pytest.raises(weir.UnavailableError, match="not ready"):
+        client.settle(result, cost=3)
+
+    result = pickle.loads(pickle.dumps(result))
+    client._give_back(result, "all")
+    with pytest.raises(weir.InvalidRequestError, match="already"):
+        client.refund(result)
+
+    del fake.replies["Finish"]
+    until(lambda: "Settle" in fake.methods())
+    client.settle(result, cost=3)
+    first, repeat = (call for call in fake.calls if call[0] not in ("Check", "Finish"))
+    assert (first, errors) == (repeat, [])
+
+
+def test_an_invalid_settlement_is_raised_and_can_be_replaced(connect: Connect, fake: FakeNode, errors: list) -> None:
+    fake.replies["Finish"] = (200, {"results": [{"error": "costs: no", "code": 3}]})
+    client = connect(fake.url, on_error=errors.append)
+    result = client.check({})
+    with pytest.raises(weir.InvalidRequestError, match=r"^costs: no$"):
+        client.settle(result, cost=3)
+
+    del fake.replies["Finish"]
+    client.refund(result)
+    assert (fake.methods(), errors) == (["Check", "Finish", "Refund"], [])
+
+
+@pytest.mark.parametrize("older", [False, True])
+def test_a_settlement_returns_its_corrections_and_logs_its_warnings(
+    connect: Connect, fake: FakeNode, older: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    answer = {"corrections": [{"policy": "bill", "charged": "2"}], "warnings": ["no such unit"]}
+    fake.replies |= {"Settle": (200, answer), "Finish": (404, {}) if older else (200, {"results": [answer]})}
+    client = connect(fake.url)
+
+    assert client.settle(client.check({}), cost=3) == [weir.Correction("bill", None, 0, 2, False)]
+    assert caplog.messages == ["weir: input had no effect: no such unit"]
+
+
+def test_renewals_are_bounded_and_delay_no_release(
+    connect: Connect, fake: FakeNode, errors: list, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for module in _renewals, _async_client:
+        monkeypatch.setattr(module, "RENEWALS_IN_FLIGHT", 2)
+    client = connect(fake.url, on_error=errors.append)
+    fake.replies |= {"Check": (200, SLOT[1] | {"leaseMs": "3"}), "Renew": (200, {"held": True})}
+    fake.stalled = "Renew"
+    with ExitStack() as holds:
+        for _ in range(2):
+            holds.enter_context(client.hold({}))
+        holds.callback(fake.resumed.set)
+        until(lambda: fake.methods().count("Renew") == 2)
+
+        with client.hold({}):
+            for _ in range(20):  # meanwhile, its renewal falls due
+                client.check({})
+        assert (fake.methods().count("Renew"), fake.methods().count("Release")) == (2, 1)
+
+        waiting = holds.enter_context(client.hold({})).result._charge.slots()
+        fake.resumed.set()
+        until(lambda: ("Renew", waiting) in fake.calls)
+    assert errors == []
 
 
 def test_a_slot_does_not_wait_behind_slow_refunds(connect: Connect, fake: FakeNode, errors: list) -> None:

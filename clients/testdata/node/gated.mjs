@@ -15,8 +15,12 @@ app.get("/open", (_, response) => {
 app.use(rateLimit(weir, { costs: () => ({ tokens: 10 }), refund: (_, status) => (status >= 500 ? "quotas" : undefined) }));
 app.use((_request, _response, next) => waiting.push(next));
 app.get("/cost", async (request, response) => {
-  await weir.settle(resultOf(request), { costs: { tokens: 3 } });
-  response.send("done");
+  try {
+    await weir.settle(resultOf(request), { costs: { tokens: 3 } });
+    response.send("done");
+  } catch {
+    response.sendStatus(500);
+  }
 });
 app.get("/fail", (_, response) => response.sendStatus(500));
 app.listen(process.env.PORT, "127.0.0.1", 4096).keepAliveTimeout = 600_000;

@@ -41,6 +41,8 @@ export interface Charge {
   id: string;
   response?: CheckResponse;
   corrected?: boolean;
+  /** The JSON of a correction that stayed queued when its caller got UnavailableError. */
+  unconfirmed?: string;
   look?: boolean;
 }
 
@@ -121,7 +123,7 @@ export function isRelease(check: FinishedCheck): boolean {
   return check.holder !== undefined;
 }
 
-/** Returns the single call that does the work of a check of Finish. Only that call lists the corrections. */
+/** Returns the call that does the work of a check of Finish on a node up to 0.12.0. */
 export function asOlderCall(check: FinishedCheck): ["Release" | "Settle" | "Refund", object] {
   if (isRelease(check)) return ["Release", check];
   if (!check.refund) return ["Settle", check];

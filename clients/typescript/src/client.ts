@@ -1,6 +1,6 @@
 import { CrowdedOutError } from "./backlog.js";
 import type { Fetch } from "./channel-fetch.js";
-import { asOlderCall, newCharge, portionInFinish, refundInFinish, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
+import { newCharge, portionInFinish, refundInFinish, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
 import type { AttributesInput, Cost, FinishedCheck, Portion } from "./charge.js";
 import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
 import { FinishQueue } from "./finish-queue.js";
@@ -63,8 +63,8 @@ export interface Slot {
   signal: AbortSignal;
 }
 
-/** Further calls of `settle` and `refund` wait, since each takes a connection or one of its streams. */
-const CORRECTIONS_IN_FLIGHT = 128;
+/** Slots that were taken together would otherwise open a connection each. */
+const RENEWALS_IN_FLIGHT = 64;
 const CHECK_OPTIONS = ["cost", "costs", "requestId", "requireRemaining"] as const;
 const LOG_INTERVAL_MS = 10_000;
 const MAX_WAIT_MS = 86_400_000;
@@ -78,7 +78,7 @@ export class Weir {
   readonly #timeoutMs: number;
   readonly #transport: Transport;
   readonly #finishQueue: FinishQueue;
-  readonly #corrections = new Permits(sharesIo ? CORRECTIONS_IN_FLIGHT : Infinity);
+  readonly #renewals = new Permits(sharesIo ? RENEWALS_IN_FLIGHT : Infinity);
   readonly #loggedAt = new Map<string, number>();
 
   /** @param urls The nodes, as a list or separated by commas. */
@@ -165,7 +165,7 @@ export class Weir {
 
   /**
    * Replaces a check's estimate with the true cost. Costs that are left out stay as charged.
-   * A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+   * A check can be settled or refunded once. After UnavailableError, the client retries, and a repeat is safe.
    */
   async settle(result: Result, used: Cost): Promise<Correction[]> {
     rejectUnknown(used, ["cost", "costs"]);
@@ -190,7 +190,7 @@ export class Weir {
     if (renewalIntervalMs(charge) !== undefined) await this.#finishQueue.finish(slotsMessage(charge));
   }
 
-  /** Waits up to 5 s for the releases and refunds that are queued, and reports those that it then drops. Call it at shutdown. */
+  /** Waits up to 5 s for the releases and corrections that are queued, and reports those that it then drops. Call it at shutdown. */
   async close(): Promise<void> {
     await this.#finishQueue.flush();
   }
@@ -258,14 +258,18 @@ export class Weir {
   async #correct({ allowed, charge }: Result, correction: FinishedCheck): Promise<Correction[]> {
     if (charge.look) throw new InvalidRequestError("a look costs nothing; correct only checks");
     if (!allowed) throw new InvalidRequestError("the check was denied and cost nothing; correct only allowed checks");
-    if (charge.corrected) throw new InvalidRequestError("the check is already settled or refunded");
+
+    // A node applies a repeat once, but another correction would return the estimate twice.
+    const json = JSON.stringify(correction);
+    if (charge.corrected && charge.unconfirmed !== json) throw new InvalidRequestError("the check is already settled or refunded");
+
     charge.corrected = true;
+    delete charge.unconfirmed;
     try {
-      const response = await this.#corrections.run(() => this.#transport.call(...asOlderCall(correction), true));
-      this.#logWarnings(response.warnings);
-      return readCorrections(response);
+      return readCorrections(await this.#finishQueue.correct(correction));
     } catch (error) {
-      charge.corrected = false;
+      if (error instanceof InvalidRequestError) charge.corrected = false;
+      else charge.unconfirmed = json;
       throw error;
     }
   }
@@ -281,13 +285,21 @@ export class Weir {
       lost?.abort(error);
       this.report("slot lost", error);
     };
+
+    let stopped = false;
+    let due: Promise<void> | undefined;
     let inFlight: Promise<void> | undefined;
+    const renewInTurn = async () => {
+      if (stopped) return;
+      inFlight = renewOnce().catch((error: unknown) => this.report("slot not renewed", error));
+      await inFlight;
+    };
     const timer = setInterval(() => {
-      inFlight ??= renewOnce()
-        .catch((error: unknown) => this.report("slot not renewed", error))
-        .finally(() => (inFlight = undefined));
+      due ??= this.#renewals.run(renewInTurn).finally(() => (due = undefined));
     }, Math.min(intervalMs, MAX_WAIT_MS));
+
     return async () => {
+      stopped = true;
       clearInterval(timer);
       await inFlight; // a renewal after the release would take the slots again
     };

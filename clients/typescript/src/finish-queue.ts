@@ -1,13 +1,14 @@
-// The releases and refunds that wait to be sent with Finish.
+// The releases and corrections that wait to be sent with Finish.
 //
-// Releases and refunds have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
+// They have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
 // while it has few calls in flight, and otherwise gathers a batch. Failed entries share one retry in each lane.
 
 import { isRelease, type FinishedCheck } from "./charge.js";
 import { atMost } from "./clock.js";
-import { InvalidRequestError, UnavailableError, type WeirError } from "./errors.js";
-import type { FinishSender } from "./finish-sender.js";
+import { InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
+import type { Attempt, FinishSender } from "./finish-sender.js";
 import { onExit, onIdle, sharesIo, unref } from "./runtime.js";
+import type { CorrectionResponse } from "./wire.js";
 
 /** The memory of each lane. */
 const MAX_BYTES = 16 * 2 ** 20;
@@ -29,41 +30,57 @@ interface Kind {
 }
 
 const RELEASES: Kind = { name: "releases", loss: "slot stays taken until its lease ends" };
-const REFUNDS: Kind = { name: "refunds", loss: "request stays charged" };
+const CORRECTIONS: Kind = { name: "corrections", loss: "request stays charged" };
 
 interface Entry {
   check: FinishedCheck;
   size: number;
   /** On the wall clock, which also counts the time in which a serverless process is frozen. */
   expiresAt: number;
-  wake: () => void;
+  /** Whether a caller will throw the entry's error, which is then not reported. */
+  awaited: boolean;
+  resolve: (first: Attempt) => void;
 }
 
 export class FinishQueue {
   readonly #sender: FinishSender;
   readonly #report: Report;
   readonly #releases: Lane;
-  readonly #refunds: Lane;
+  readonly #corrections: Lane;
 
   constructor(sender: FinishSender, report: Report) {
     this.#sender = sender;
     this.#report = report;
     this.#releases = new Lane(RELEASES, sender, report);
-    this.#refunds = new Lane(REFUNDS, sender, report);
+    this.#corrections = new Lane(CORRECTIONS, sender, report);
   }
 
   /** Resolves when the check's first attempt has ended, since a serverless platform may freeze the process afterwards. */
   async finish(check: FinishedCheck): Promise<void> {
-    if (sharesIo) return (isRelease(check) ? this.#releases : this.#refunds).add(check);
+    const lane = this.#laneFor(check);
+    await lane.add(check, { awaited: false });
+    if (!sharesIo) await lane.flush();
+  }
 
-    // An edge runtime ends a request's timers and calls with it, so the request must see to its own retries.
-    const own = new Lane(isRelease(check) ? RELEASES : REFUNDS, this.#sender, this.#report);
-    await own.add(check);
-    await own.flush();
+  /** Is `finish` for a caller that needs the outcome. It throws the first attempt's error at once, and the retries go on. */
+  async correct(check: FinishedCheck): Promise<CorrectionResponse> {
+    const lane = this.#laneFor(check);
+    const attempt = await lane.add(check, { awaited: true });
+    if (!sharesIo) void lane.flush();
+
+    if (attempt instanceof WeirError) throw attempt;
+    return attempt;
   }
 
   async flush(): Promise<void> {
-    await Promise.all([this.#releases.flush(), this.#refunds.flush()]);
+    await Promise.all([this.#releases.flush(), this.#corrections.flush()]);
+  }
+
+  #laneFor(check: FinishedCheck): Lane {
+    if (sharesIo) return isRelease(check) ? this.#releases : this.#corrections;
+
+    // An edge runtime ends a request's timers and calls with it, so the request must see to its own retries.
+    return new Lane(isRelease(check) ? RELEASES : CORRECTIONS, this.#sender, this.#report);
   }
 }
 
@@ -87,9 +104,9 @@ class Lane {
     this.#report = report;
   }
 
-  add(check: FinishedCheck): Promise<void> {
-    return new Promise((wake) => {
-      const entry = { check, size: JSON.stringify(check).length, expiresAt: Date.now() + RETRY_FOR_MS, wake };
+  add(check: FinishedCheck, { awaited }: Pick<Entry, "awaited">): Promise<Attempt> {
+    return new Promise((resolve) => {
+      const entry = { check, size: JSON.stringify(check).length, expiresAt: Date.now() + RETRY_FOR_MS, awaited, resolve };
       if (this.#size + entry.size + ENTRY_OVERHEAD > MAX_BYTES) {
         this.#drop([entry], "the queue is full");
         return;
@@ -108,10 +125,16 @@ class Lane {
     if (this.#held.size === 0) return;
 
     const emptied = new Promise<boolean>((resolve) => this.#whenEmpty.push(() => resolve(true)));
-    if (!(await atMost(FLUSH_MS, emptied))) this.dropAll("the client closed before a node accepted them");
+    if (!(await atMost(FLUSH_MS, emptied))) this.#dropAll("the client closed before a node accepted them");
   }
 
-  dropAll(reason: string): void {
+  /** Reports every entry, since no caller runs again. */
+  abandon(): void {
+    for (const entry of this.#held) entry.awaited = false;
+    this.#dropAll("the process exited before a node answered; await weir.close() at shutdown");
+  }
+
+  #dropAll(reason: string): void {
     this.#new.length = 0;
     this.#failed.length = 0;
     this.#drop([...this.#held], reason);
@@ -135,15 +158,13 @@ class Lane {
     }
 
     // The callers of waiting entries must not sit through one timeout after another.
-    const waiting = outcome.callFailed ? this.#new.splice(0) : [];
-    for (const entry of waiting) this.#failed.push(entry);
-    for (const entry of [...batch, ...waiting]) entry.wake();
+    const cause = outcome.attempts.find((attempt) => attempt instanceof UnavailableError);
+    const waiting = cause && outcome.callFailed ? this.#new.splice(0) : [];
+    const attempts = cause ? [...outcome.attempts, ...waiting.map(() => cause)] : outcome.attempts;
 
-    const failed = this.#record(batch, outcome.errors);
+    const failed = this.#record([...batch, ...waiting], attempts);
     this.#dispatch();
-
-    const cause = outcome.errors.find((error) => error instanceof UnavailableError);
-    if (cause && failed > 0) this.#report("retrying", new UnavailableError(`${cause.message}; ${this.#kind.name} to retry: ${failed + waiting.length}`));
+    if (cause && failed.unheard) this.#report("retrying", new UnavailableError(`${cause.message}; ${this.#kind.name} to retry: ${failed.count}`));
   }
 
   async #retry(): Promise<void> {
@@ -165,7 +186,7 @@ class Lane {
     if (batch.length === 0) return true;
 
     const outcome = await this.#sender.send(batch.map((entry) => entry.check));
-    if (outcome) return this.#record(batch, outcome.errors) < batch.length;
+    if (outcome) return this.#record(batch, outcome.attempts).count < batch.length;
 
     this.#failed.unshift(...batch.filter((entry) => this.#held.has(entry)));
     return true;
@@ -183,26 +204,38 @@ class Lane {
     return waiting.splice(0, count);
   }
 
-  /** Removes the entries that are done or invalid, and returns how many others wait for a retry. */
-  #record(batch: Entry[], errors: (WeirError | undefined)[]): number {
-    const before = this.#failed.length;
+  /** Removes the entries that are done or invalid. Returns how many others wait for a retry, and whether one has no caller to throw its error. */
+  #record(batch: Entry[], attempts: Attempt[]): { count: number; unheard: boolean } {
+    const failed = { count: 0, unheard: false };
+    const invalid: WeirError[] = [];
     for (const [i, entry] of batch.entries()) {
-      if (errors[i] instanceof UnavailableError && this.#held.has(entry)) this.#failed.push(entry);
-      else this.#remove(entry);
+      const attempt = attempts[i] ?? {};
+      if (attempt instanceof UnavailableError && this.#held.has(entry)) {
+        this.#failed.push(entry);
+        failed.count++;
+        failed.unheard ||= !entry.awaited;
+      } else {
+        this.#remove(entry);
+      }
+
+      if (attempt instanceof InvalidRequestError && !entry.awaited) invalid.push(attempt);
+      wake(entry, attempt);
     }
 
-    for (const error of errors) {
-      if (error instanceof InvalidRequestError) this.#report(this.#kind.loss, error);
-    }
-    return this.#failed.length - before;
+    for (const error of invalid) this.#report(this.#kind.loss, error);
+    return failed;
   }
 
   #drop(entries: Entry[], reason: string): void {
+    if (entries.length === 0) return;
+    const error = new UnavailableError(`${reason}; ${this.#kind.name} dropped: ${entries.length}`);
+    const unheard = entries.some((entry) => !entry.awaited);
+
     for (const entry of entries) {
       this.#remove(entry);
-      entry.wake();
+      wake(entry, error);
     }
-    if (entries.length > 0) this.#report(this.#kind.loss, new UnavailableError(`${reason}; ${this.#kind.name} dropped: ${entries.length}`));
+    if (unheard) this.#report(this.#kind.loss, error);
   }
 
   #remove(entry: Entry): void {
@@ -212,6 +245,11 @@ class Lane {
     busyLanes.delete(this);
     for (const resolve of this.#whenEmpty.splice(0)) resolve();
   }
+}
+
+function wake(entry: Entry, attempt: Attempt): void {
+  entry.awaited = false;
+  entry.resolve(attempt);
 }
 
 /** On Node.js, the pause does not keep the process alive. A flush does. */
@@ -233,6 +271,6 @@ function watchUntilEmpty(lane: Lane): void {
     for (const busy of busyLanes) void busy.flush();
   });
   onExit(() => {
-    for (const busy of busyLanes) busy.dropAll("the process exited before a node answered; await weir.close() at shutdown");
+    for (const busy of busyLanes) busy.abandon();
   });
 }

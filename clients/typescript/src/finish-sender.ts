@@ -3,16 +3,19 @@
 import { asOlderCall, isRelease, type FinishedCheck } from "./charge.js";
 import { InvalidRequestError, UnavailableError, type WeirError } from "./errors.js";
 import type { Transport } from "./transport.js";
-import { INVALID_ARGUMENT, type FinishResult } from "./wire.js";
+import { INVALID_ARGUMENT, type CorrectionResponse, type FinishResult } from "./wire.js";
 
 const FINISH_BOUNDS = { entries: 250, inFlight: 4 };
 const OLDER_BOUNDS = { entries: 1, inFlight: 32 };
 /** The time until Finish is tried again after a node lacked it. */
 const OLDER_CALLS_FOR_MS = 60_000;
 
+/** How a call ended for one check. After UnavailableError, the check can be sent again. */
+export type Attempt = CorrectionResponse | WeirError;
+
 export interface Outcome {
-  /** For each check. After UnavailableError, it can be sent again. */
-  errors: (WeirError | undefined)[];
+  /** One for each check. */
+  attempts: Attempt[];
   /** Whether a call of Finish has failed as a whole. */
   callFailed?: true;
 }
@@ -39,34 +42,34 @@ export class FinishSender {
   /** Resolves to undefined if the node has not understood Finish. The checks must then be sent again, within the new bounds. */
   async send(checks: FinishedCheck[]): Promise<Outcome | undefined> {
     const [first] = checks;
-    if (first && this.#usesOlderCalls) return { errors: [await this.#sendOlderCall(first)] };
+    if (first && this.#usesOlderCalls) return { attempts: [await this.#sendOlderCall(first)] };
 
     try {
       const { results } = await this.#transport.call("Finish", { checks }, !checks.every(isRelease));
-      if (results?.length === checks.length) return { errors: results.map((result) => this.#read(result)) };
+      if (results?.length === checks.length) return { attempts: results.map((result) => this.#read(result)) };
     } catch (error) {
       const failure = asWeirError(error);
-      if (failure instanceof UnavailableError) return { errors: checks.map(() => failure), callFailed: true };
+      if (failure instanceof UnavailableError) return { attempts: checks.map(() => failure), callFailed: true };
     }
 
     this.#olderCallsUntil = performance.now() + OLDER_CALLS_FOR_MS;
     return undefined;
   }
 
-  async #sendOlderCall(check: FinishedCheck): Promise<WeirError | undefined> {
+  async #sendOlderCall(check: FinishedCheck): Promise<Attempt> {
     try {
       const response = await this.#transport.call(...asOlderCall(check), !isRelease(check));
       this.#warn(response.warnings);
-      return undefined;
+      return response;
     } catch (error) {
       return asWeirError(error);
     }
   }
 
-  #read({ error, code, warnings }: FinishResult): WeirError | undefined {
-    this.#warn(warnings);
-    if (!error) return undefined;
-    return new (code === INVALID_ARGUMENT ? InvalidRequestError : UnavailableError)(`Finish failed: ${error}`);
+  #read({ error, code, ...response }: FinishResult): Attempt {
+    this.#warn(response.warnings);
+    if (!error) return response;
+    return code === INVALID_ARGUMENT ? new InvalidRequestError(error) : new UnavailableError(`Finish failed: ${error}`);
   }
 }
 

@@ -43,10 +43,9 @@ export interface CorrectionResponse {
 /** The code of a result in a batch that must not be sent again. */
 export const INVALID_ARGUMENT = 3;
 
-export interface FinishResult {
+export interface FinishResult extends CorrectionResponse {
   error?: string;
   code?: number;
-  warnings?: string[];
 }
 
 export interface Responses {
@@ -54,6 +53,6 @@ export interface Responses {
   Settle: CorrectionResponse;
   Refund: CorrectionResponse;
   Renew: { held: boolean };
-  Release: { warnings?: never };
+  Release: { corrections?: never; warnings?: never };
   Finish: { results?: FinishResult[] };
 }

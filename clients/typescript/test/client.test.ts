@@ -6,7 +6,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { DeniedError, InvalidRequestError, UnavailableError, Weir, type Result } from "@weirhq/client";
+import { DeniedError, InvalidRequestError, Weir, type Result } from "@weirhq/client";
 import { FakeNodes, listen, PATIENT_MS, real, times, until } from "./support.js";
 
 const DOWN = { status: 503, body: { code: "unavailable", message: "no policies yet" } };
@@ -72,16 +72,12 @@ test("hold renews and reports a lost slot", async () => {
   assert.equal(new Set(fake.calls.map((call) => call.message.holder)).size, 1);
 });
 
-test("corrections carry the receipt and can be repeated", async () => {
-  const fake = new FakeNodes({ Check: { body: { allowed: true, receipt: "opaque", checkedAtMs: "17" } }, Settle: DOWN });
+test("corrections carry the receipt", async () => {
+  const fake = new FakeNodes({ Check: { body: { allowed: true, receipt: "opaque", checkedAtMs: "17" } } });
   const weir = fake.connect();
-  const result = await weir.check({});
-  await assert.rejects(weir.settle(result, { cost: 3 }), UnavailableError);
-  delete fake.replies.Settle;
-  await weir.settle(result, { cost: 3 });
+  await weir.settle(await weir.check({}), { cost: 3 });
   await weir.refund(await weir.check({}));
-  assert.deepEqual(fake.methods, ["Check", "Settle", "Settle", "Settle", "Check", "Refund"]);
-  assert.deepEqual(fake.calls[1], fake.calls[3]);
+  assert.deepEqual(fake.methods, ["Check", "Settle", "Check", "Refund"]);
   for (const { message } of fake.calls.filter((call) => call.method !== "Check")) {
     assert.deepEqual([message.receipt, message.checkedAtMs], ["opaque", "17"]);
   }

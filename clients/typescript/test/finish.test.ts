@@ -1,11 +1,11 @@
-// The queue of releases and refunds. clients/finish_test.go plays it under load, against a real node.
+// The queue of releases and corrections. clients/finish_test.go plays it under load, against a real node.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test, type TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
-import { FakeWeir, Weir, withRateLimit, type Portion } from "@weirhq/client";
+import { FakeWeir, Weir, withRateLimit, type Portion, type Result } from "@weirhq/client";
 import { FakeNodes, finishedCalls, PATIENT_MS, times, until } from "./support.js";
 
 const SLOT = { allowed: true, holder: "h", leaseMs: "600000" };
@@ -55,6 +55,73 @@ for (const [code, name, retried] of [[14, "UnavailableError", true], [3, "Invali
     assert.deepEqual([fake.methods.includes("Release"), fake.errors.map((error) => error.name)], [retried, [name]]);
   });
 }
+
+test("a failed settlement is thrown and retried", async (t) => {
+  const pass = stopTime(t);
+  const fake = new FakeNodes({ Finish: DOWN });
+  const weir = fake.connect();
+  const result = await weir.check({});
+  await assert.rejects(weir.settle(result, { cost: 3 }), { name: "UnavailableError", message: /not ready/ });
+
+  const stored = JSON.parse(JSON.stringify(result)) as Result;
+  await assert.rejects(weir.refund(stored), /already/);
+
+  delete fake.replies.Finish;
+  await pass(1);
+  await weir.settle(stored, { cost: 3 });
+  assert.deepEqual([fake.methods, fake.errors], [["Check", "Finish", "Finish", "Settle", "Settle"], []]);
+  assert.deepEqual(fake.calls[3], fake.calls[4]);
+});
+
+test("an invalid settlement is thrown and can be replaced", async () => {
+  const fake = new FakeNodes({ Finish: { body: { results: [{ error: "costs: no", code: 3 }] } } });
+  const weir = fake.connect();
+  const result = await weir.check({});
+  await assert.rejects(weir.settle(result, { cost: 3 }), { name: "InvalidRequestError", message: "costs: no" });
+
+  delete fake.replies.Finish;
+  await weir.refund(result);
+  assert.deepEqual([fake.methods, fake.errors], [["Check", "Finish", "Refund"], []]);
+});
+
+for (const older of [false, true]) {
+  test(`a settlement returns the corrections and logs the warnings of ${older ? "an older" : "a"} node`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => undefined);
+    const body = { corrections: [{ policy: "bill", charged: "2" }], warnings: ["no such unit"] };
+    const weir = new FakeNodes({ Settle: { body }, Finish: older ? { status: 404, body: {} } : { body: { results: [body] } } }).connect();
+
+    const corrections = await weir.settle(await weir.check({}), { cost: 3 });
+    assert.deepEqual(corrections, [{ policy: "bill", unit: undefined, refunded: 0, charged: 2, repeated: false }]);
+    assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["weir: input had no effect: no such unit"]]);
+  });
+}
+
+test("renewals are bounded and delay no release", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const renewals: (() => void)[] = [];
+  const fetch = async (url: string) => {
+    if (url.endsWith("Renew")) await new Promise<void>((resolve) => renewals.push(resolve));
+    return Response.json({ ...SLOT, leaseMs: "3", held: true, results: [{}] });
+  };
+  const weir = new Weir("a.invalid", { fetch, timeoutMs: PATIENT_MS });
+  const ends: (() => void)[] = [];
+  const holds = Array.from({ length: 66 }, () => weir.hold({}, () => new Promise<void>((resolve) => ends.push(resolve))));
+  await until(() => ends.length === 66);
+  t.mock.timers.tick(1);
+
+  ends[64]?.();
+  await Promise.race(holds);
+  assert.equal(renewals.length, 64);
+
+  for (const answer of renewals.splice(0)) answer();
+  await until(() => renewals.length > 0);
+  for (const answer of renewals) answer();
+  for (const [i, end] of ends.entries()) {
+    end();
+    await holds[i];
+  }
+  assert.equal(renewals.length, 1, "a released slot is not renewed");
+});
 
 test("a slot does not wait behind slow refunds", async () => {
   const slow: (() => void)[] = [];

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from . import _progress
 from ._client import Client
 from ._portion import Portion, refundable
+from ._renewals import Holding
 from ._result import Result, Slot
 
 
@@ -25,7 +26,7 @@ class Admission:
         self._refund = refund
         self._has_costs = has_costs
 
-        self._ended = threading.Event()
+        self._holding = Holding()
         self._keeper: threading.Thread | None = None
         if result._holds_slots:
             self._keeper = threading.Thread(target=self._keep_slots, name="weir-slots", daemon=True)
@@ -48,13 +49,13 @@ class Admission:
 
     def free_slots(self) -> None:
         """Begin the release, and wait briefly for it."""
-        if self._keeper and not self._ended.is_set():
-            self._ended.set()
+        if self._keeper and not self._holding.ended.is_set():
+            self._holding.end()
             self._keeper.join(_progress.HOLD_BACK)
 
     def close(self) -> None:
         if self._keeper:
-            self._ended.set()
+            self._holding.end()
             self._keeper.join()
         if self._refund and self.progress.status and refundable(self._result):
             self._client._give_back(self._result, self._refund(self.progress.status), has_costs=self._has_costs)
@@ -62,6 +63,6 @@ class Admission:
     def _keep_slots(self) -> None:
         """One thread does both, because a renewal after the release would take the slots again."""
         try:
-            self._client._renew_until(Slot(self._result), self._ended)
+            self._client._renew_during(Slot(self._result), self._holding)
         finally:
             self._client.release(self._result)

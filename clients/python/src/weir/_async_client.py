@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Self
 
@@ -10,7 +10,7 @@ from . import _wire
 from ._async_call import AsyncCall
 from ._async_transport import AsyncTransport
 from ._backlog import Caller
-from ._base import CORRECTIONS_IN_FLIGHT, BaseClient, InTurn, Patience, queued
+from ._base import BaseClient, InTurn, Patience, queued
 from ._call import Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK, LoopClock
@@ -19,6 +19,7 @@ from ._finisher import AsyncFinisher
 from ._gate import AsyncGate
 from ._nodes import Node
 from ._portion import Portion, claim_refund
+from ._renewals import RENEWALS_IN_FLIGHT
 from ._result import Attributes, Correction, Result, Slot, read_result
 
 
@@ -30,7 +31,7 @@ class _LoopState:
     clock: LoopClock
     gate: AsyncGate
     finisher: AsyncFinisher
-    corrections: asyncio.Semaphore
+    renewals: asyncio.Semaphore
     background: set[asyncio.Task[object]] = field(default_factory=set)
     """Work that goes on if its caller is cancelled."""
 
@@ -111,20 +112,17 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
     ) -> list[Correction]:
         """Replace a check's estimate with the true cost. Costs that are left out stay as charged.
 
-        A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+        A check can be settled or refunded once. After UnavailableError, the client retries, and a repeat is safe.
         Like `refund` and `release`, the call goes on if its task is cancelled.
         """
-        return await self._correct(result, "Settle", result._charge.settlement(cost, costs or {}))
+        return await self._correct(result, result._charge.settlement(cost, costs or {}))
 
     async def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
 
         With `quotas_only`, rate limits stay charged.
         """
-        if message := result._charge.refund(quotas_only=quotas_only):
-            return await self._correct(result, "Refund", message)
-        with result._charge.correcting(result.allowed):
-            return []
+        return await self._correct(result, result._charge.refund(quotas_only=quotas_only))
 
     async def release(self, result: Result) -> None:
         """Free the concurrency slots that `check` or `acquire` took, if any. A failure is reported and retried."""
@@ -132,7 +130,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
             await self._state().finisher.finish(result._charge.slots())
 
     async def aclose(self) -> None:
-        """Wait for cancelled tasks' calls and up to 5 s for queued releases and refunds, and close idle connections."""
+        """Wait for cancelled checks and up to 5 s for queued releases and corrections, and close idle connections."""
         await asyncio.shield(self._close())
 
     async def __aenter__(self) -> Self:
@@ -162,36 +160,9 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         self._track(task)
         await asyncio.shield(task)
 
-    async def _correct(self, result: Result, method: Method, message: Message) -> list[Correction]:
-        charge = result._charge
-        if charge.unawaited == message:  # a retry after a timeout, which the node applies once
-            charge.unawaited = None
-            charge.corrected = False
-
-        # The check counts as corrected before the task starts, so middleware cannot refund it too.
-        correcting = ExitStack()
-        correcting.enter_context(charge.correcting(result.allowed))
-
-        async def send() -> list[Correction]:
-            with correcting:
-                async with self._state().corrections:
-                    return self._corrected(await self._call(method, message))
-
-        task = asyncio.create_task(send())
-        self._track(task)
-        try:
-            await asyncio.wait([task])
-        except asyncio.CancelledError:
-            charge.unawaited = message
-            task.add_done_callback(self._report_unawaited)
-            raise
-        return task.result()
-
-    def _report_unawaited(self, correction: asyncio.Task[list[Correction]]) -> None:
-        with self._reporting("a cancelled request may stay charged at its estimate"):
-            if correction.cancelled():
-                raise UnavailableError("the event loop ended during a correction; await client.aclose() at shutdown")
-            correction.result()
+    async def _correct(self, result: Result, check: Message | None) -> list[Correction]:
+        with result._charge.correcting(result.allowed, check):
+            return await self._state().finisher.correct(check) if check else []
 
     async def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
         """Queue a refund whose outcome no caller needs, and wait for its first attempt."""
@@ -257,7 +228,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         async def renew() -> None:
             while interval := result._charge.renewal_interval:
                 await asyncio.sleep(interval)
-                async with in_flight:
+                async with self._state().renewals, in_flight:
                     with self._reporting("slot not renewed"):
                         self._renewed(slot, await self._call("Renew", result._charge.slots()))
 
@@ -299,6 +270,6 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
             clock,
             AsyncGate(self._nodes, self._timeout, clock),
             AsyncFinisher(self._new_finish_queue(), self._call),
-            asyncio.Semaphore(CORRECTIONS_IN_FLIGHT),
+            asyncio.Semaphore(RENEWALS_IN_FLIGHT),
         )
         return state

@@ -21,7 +21,7 @@ from ._errors import DeniedError, InvalidRequestError, UnavailableError, WeirErr
 from ._finish_queue import FinishQueue
 from ._http import Endpoint
 from ._nodes import Nodes
-from ._result import Attributes, Correction, Result, Slot, as_sent, read_correction, read_result
+from ._result import Attributes, Result, Slot, as_sent, read_result
 
 Owner = TypeVar("Owner")
 """A process id or an event loop. Each has its own connections and backlog."""
@@ -35,8 +35,6 @@ _LOG_INTERVAL = 10.0
 _CORRECTION_TIMEOUT = 6.0
 """Two attempts, each with several round trips between regions."""
 _MAX_WAIT = 86_400
-CORRECTIONS_IN_FLIGHT = 128
-"""Further calls of `settle` and `refund` wait, since each takes a connection."""
 
 
 class BaseClient(Generic[Owner, State]):
@@ -126,10 +124,6 @@ class BaseClient(Generic[Owner, State]):
         if isinstance(error, BacklogFullError):
             return Result(False, charge, headers={"Retry-After": "1"}, retry_after=1, error=error)
         return self._unanswered(charge, error)
-
-    def _corrected(self, response: _wire.Response) -> list[Correction]:
-        self._log_warnings(response)
-        return [read_correction(c) for c in response.get("corrections", ())]
 
     def _renewed(self, slot: Slot, response: _wire.Response) -> None:
         if not response.get("held"):

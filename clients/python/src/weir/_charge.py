@@ -30,7 +30,7 @@ class Charge:
     corrected: bool = False
     look: bool = False
     unawaited: Message | None = None
-    """A correction whose caller was cancelled, and so never learnt its outcome."""
+    """A correction that stayed queued when its caller was cancelled or got UnavailableError."""
 
     def __post_init__(self) -> None:
         _validate_costs(self.cost, self.costs)
@@ -54,7 +54,9 @@ class Charge:
             raise InvalidRequestError("settle needs the true cost; pass cost or costs")
         cost = self.cost if cost is None else cost
         _validate_costs(cost, costs)
-        return self._correction(cost, costs) | {
+        return self._correction() | {
+            "cost": cost,
+            "costs": dict(costs),
             "estimate": charged(self.cost, cost),
             "estimates": {unit: charged(self.costs.get(unit, 0), used) for unit, used in costs.items()},
         }
@@ -63,35 +65,32 @@ class Charge:
         """Return None if the check is not known to have taken anything that the refund would return."""
         if not self.response or (quotas_only and "receipt" not in self.response):
             return None
-        return self._correction(self.cost, self.costs) | ({"quotasOnly": True} if quotas_only else {})
+        scope = _REFUND_QUOTAS if quotas_only else _REFUND_ALL
+        return self._correction() | {"estimate": self.cost, "estimates": dict(self.costs), "refund": scope}
 
-    def refund_in_finish(self, *, quotas_only: bool = False) -> Message | None:
-        """Return `refund` as a check of Finish. `slots` and `settlement` are such checks already."""
-        check = self.refund(quotas_only=quotas_only)
-        if check:
-            check["estimate"] = check.pop("cost")
-            check["estimates"] = check.pop("costs")
-            check["refund"] = _REFUND_QUOTAS if check.pop("quotasOnly", False) else _REFUND_ALL
-        return check
-
-    def _correction(self, cost: int, costs: Mapping[str, int]) -> Message:
+    def _correction(self) -> Message:
         echoed = {name: value for name, value in (self.response or {}).items() if name in ("checkedAtMs", "receipt")}
-        return {"attributes": self.attributes, "requestId": self.id, "cost": cost, "costs": dict(costs), **echoed}
+        return {"attributes": self.attributes, "requestId": self.id, **echoed}
 
     @contextmanager
-    def correcting(self, allowed: bool) -> Iterator[None]:
-        """Permit one successful correction. A second would return the estimate twice."""
+    def correcting(self, allowed: bool, check: Message | None) -> Iterator[None]:
+        """Permit one correction, and its repeats until one succeeds. Another would return the estimate twice."""
         if self.look:
             raise InvalidRequestError("a look costs nothing; correct only checks")
         if not allowed:
             raise InvalidRequestError("the check was denied and cost nothing; correct only allowed checks")
-        if self.corrected:
+        if self.corrected and not (check and check == self.unawaited):
             raise InvalidRequestError("the check is already settled or refunded")
+
         self.corrected = True
+        self.unawaited = None
         try:
             yield
-        except BaseException:
+        except InvalidRequestError:
             self.corrected = False
+            raise
+        except BaseException:
+            self.unawaited = check
             raise
 
 

@@ -10,7 +10,7 @@ from typing import Self
 
 from . import _wire
 from ._backlog import Caller
-from ._base import CORRECTIONS_IN_FLIGHT, BaseClient, InTurn, Patience, queued
+from ._base import BaseClient, InTurn, Patience, queued
 from ._call import ATTEMPT_ERRORS, Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK
@@ -19,6 +19,7 @@ from ._finisher import Finisher
 from ._gate import Gate
 from ._nodes import Node
 from ._portion import Portion, claim_refund
+from ._renewals import Holding, Renewals
 from ._result import Attributes, Correction, Result, Slot, read_result
 from ._transport import Transport
 
@@ -30,7 +31,7 @@ class _ProcessState:
     transports: dict[Node, Transport]
     gate: Gate
     finisher: Finisher
-    corrections: threading.Semaphore
+    renewals: Renewals
 
 
 class Client(BaseClient[int, _ProcessState]):
@@ -114,19 +115,16 @@ class Client(BaseClient[int, _ProcessState]):
     ) -> list[Correction]:
         """Replace a check's estimate with the true cost. Costs that are left out stay as charged.
 
-        A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+        A check can be settled or refunded once. After UnavailableError, the client retries, and a repeat is safe.
         """
-        with result._charge.correcting(result.allowed):
-            return self._correct("Settle", result._charge.settlement(cost, costs or {}))
+        return self._correct(result, result._charge.settlement(cost, costs or {}))
 
     def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
 
         With `quotas_only`, rate limits stay charged.
         """
-        with result._charge.correcting(result.allowed):
-            message = result._charge.refund(quotas_only=quotas_only)
-            return self._correct("Refund", message) if message else []
+        return self._correct(result, result._charge.refund(quotas_only=quotas_only))
 
     def release(self, result: Result) -> None:
         """Free the concurrency slots that `check` or `acquire` took, if any. A failure is reported and retried."""
@@ -134,7 +132,7 @@ class Client(BaseClient[int, _ProcessState]):
             self._state().finisher.finish(result._charge.slots())
 
     def close(self) -> None:
-        """Wait up to 5 s for the releases and refunds that are queued, and close the idle connections."""
+        """Wait up to 5 s for the releases and corrections that are queued, and close the idle connections."""
         state = self._state()
         state.finisher.flush()
         for transport in state.transports.values():
@@ -152,9 +150,9 @@ class Client(BaseClient[int, _ProcessState]):
         except UnavailableError as error:
             return self._unanswered(charge, error)
 
-    def _correct(self, method: Method, message: Message) -> list[Correction]:
-        with self._state().corrections:
-            return self._corrected(self._call(method, message))
+    def _correct(self, result: Result, check: Message | None) -> list[Correction]:
+        with result._charge.correcting(result.allowed, check):
+            return self._state().finisher.correct(check) if check else []
 
     def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
         """Queue a refund whose outcome no caller needs, and wait for its first attempt."""
@@ -186,20 +184,24 @@ class Client(BaseClient[int, _ProcessState]):
             yield slot
             return
 
-        ended = threading.Event()
-        renewer = threading.Thread(target=self._renew_until, args=(slot, ended), name="weir-renew", daemon=True)
+        holding = Holding()
+        renewer = threading.Thread(target=self._renew_during, args=(slot, holding), name="weir-renew", daemon=True)
         renewer.start()
         try:
             yield slot
         finally:
-            ended.set()
+            holding.end()
             renewer.join()  # a renewal after the release would take the slots again
 
-    def _renew_until(self, slot: Slot, ended: threading.Event) -> None:
+    def _renew_during(self, slot: Slot, holding: Holding) -> None:
         charge = slot.result._charge
-        while not ended.wait(charge.renewal_interval):
+
+        def renew() -> None:
+            self._renewed(slot, self._call("Renew", charge.slots()))
+
+        while not holding.ended.wait(charge.renewal_interval):
             with self._reporting("slot not renewed"):
-                self._renewed(slot, self._call("Renew", charge.slots()))
+                self._state().renewals.run(holding, renew)
 
     def _call(self, method: Method, message: Message) -> _wire.Response:
         call = self._new_call(method, message)
@@ -219,6 +221,6 @@ class Client(BaseClient[int, _ProcessState]):
             {node: Transport(endpoint) for node, endpoint in self._endpoints.items()},
             Gate(self._nodes, self._timeout),
             Finisher(self._new_finish_queue(), self._call),
-            threading.Semaphore(CORRECTIONS_IN_FLIGHT),
+            Renewals(),
         )
         return self._states.setdefault(os.getpid(), state)

@@ -1,16 +1,18 @@
-"""The releases and refunds that wait to be sent with Finish. It does no I/O; see _finisher.
+"""The releases and corrections that wait to be sent with Finish. It does no I/O; see _finisher.
 
-Releases and refunds have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
+They have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
 while it has few calls in flight, and otherwise gathers a batch. Failed entries share one retry in each lane.
 """
 
+import asyncio
 import json
 import math
 import random
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 
 from . import _wire
@@ -36,6 +38,10 @@ _OLDER_CALLS_FOR = 60
 _INVALID_ARGUMENT = 3
 
 Outcome = _wire.Response | BaseException
+"""How a call ended."""
+Attempt = Sequence[_wire.Correction] | WeirError
+"""How it ended for one check."""
+FirstAttempt = Future[Attempt] | asyncio.Future[Attempt]
 
 
 @dataclass(eq=False, slots=True)
@@ -44,7 +50,13 @@ class _Entry:
     size: int
     expires: float
     """On the wall clock, which also counts the time in which a serverless process is frozen."""
-    wake: Callable[[], None] | None
+    tried: FirstAttempt
+    raises: bool
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether a caller will raise the entry's error, which is then not reported."""
+        return self.raises and not self.tried.done()
 
 
 @dataclass(eq=False, slots=True)
@@ -85,14 +97,14 @@ class FinishQueue:
         self._report = report
         self._warn = warn
         self._releases = _Lane("releases", "slot stays taken until its lease ends")
-        self._refunds = _Lane("refunds", "request stays charged")
+        self._corrections = _Lane("corrections", "request stays charged")
         self._older_calls_until = -math.inf
         self._changed = threading.Condition()
 
-    def add(self, check: Message, wake: Callable[[], None]) -> Batch | None:
-        """Queue a check, and return a batch if its lane can send. `wake` is called when its first attempt ends."""
-        lane = self._releases if is_release(check) else self._refunds
-        entry = _Entry(check, len(json.dumps(check)), time.time() + _RETRY_FOR, wake)
+    def add(self, check: Message, tried: FirstAttempt, *, raises: bool) -> Batch | None:
+        """Queue a check, and return a batch if its lane can send. `tried` receives its first attempt."""
+        lane = self._releases if is_release(check) else self._corrections
+        entry = _Entry(check, len(json.dumps(check)), time.time() + _RETRY_FOR, tried, raises)
         with self._changed:
             if lane.size + entry.size + _ENTRY_OVERHEAD <= MAX_BYTES:
                 lane.size += entry.size + _ENTRY_OVERHEAD
@@ -106,7 +118,7 @@ class FinishQueue:
     def take(self) -> Batch | None:
         """Return a further batch that can be sent."""
         with self._changed:
-            for lane in self._releases, self._refunds:
+            for lane in self._releases, self._corrections:
                 if batch := self._take_new(lane) or self._take_failed(lane):
                     return batch
         return None
@@ -130,45 +142,46 @@ class FinishQueue:
 
     def record(self, batch: Batch, outcome: Outcome) -> None:
         """End a batch with the response to its call, or with the error."""
-        errors = self._read(batch, outcome)
-        if errors is None:
+        attempts = self._read(batch, outcome)
+        if attempts is None:
             self._return_for_older_calls(batch)
             return
 
         lane = batch.lane
         with self._changed:
             self._free_place(batch)
-            answered = {entry: error for entry, error in zip(batch.entries, errors, strict=True) if entry in lane.held}
-            failed = [entry for entry, error in answered.items() if isinstance(error, UnavailableError)]
+            answered = {e: attempt for e, attempt in zip(batch.entries, attempts, strict=True) if e in lane.held}
+            failed = [entry for entry, attempt in answered.items() if isinstance(attempt, UnavailableError)]
             for entry in answered.keys() - failed:
                 lane.remove(entry)
 
             if batch.is_retry:
                 lane.pauses = bool(failed) and len(failed) == len(answered)
             elif failed and isinstance(outcome, BaseException) and not batch.as_older_call:
-                failed += lane.new  # their callers must not wait for one timeout after another
+                answered |= dict.fromkeys(lane.new, attempts[0])  # they must not wait for one timeout after another
+                failed += lane.new
                 lane.new.clear()
             lane.failed += failed
             lane.pauses = lane.pauses or not lane.failed
             self._changed.notify_all()
 
         try:
-            for error in answered.values():
-                if isinstance(error, InvalidRequestError):
-                    self._report(lane.loss, error)
-            if failed and not batch.is_retry:
+            for entry, attempt in answered.items():
+                if isinstance(attempt, InvalidRequestError) and not entry.is_awaited:
+                    self._report(lane.loss, attempt)
+            if not batch.is_retry and not all(entry.is_awaited for entry in failed):
                 self._report(
                     "retrying", UnavailableError(f"{answered[failed[0]]}; {lane.name} to retry: {len(failed)}")
                 )
         finally:
-            _wake([*batch.entries, *failed])
+            self._wake(answered)
 
     def wait_until_empty(self, timeout: float) -> None:
         with self._changed:
-            self._changed.wait_for(lambda: not self._releases.held and not self._refunds.held, timeout)
+            self._changed.wait_for(lambda: not self._releases.held and not self._corrections.held, timeout)
 
     def drop_all(self, reason: str) -> None:
-        for lane in self._releases, self._refunds:
+        for lane in self._releases, self._corrections:
             with self._changed:
                 entries = list(lane.held)
                 for entry in entries:
@@ -207,8 +220,8 @@ class FinishQueue:
             source = batch.lane.failed if batch.is_retry else batch.lane.new
             source.extendleft(reversed(batch.entries))
 
-    def _read(self, batch: Batch, outcome: Outcome) -> Sequence[WeirError | None] | None:
-        """Return the error of each entry, or None if the node has not understood Finish."""
+    def _read(self, batch: Batch, outcome: Outcome) -> Sequence[Attempt] | None:
+        """Return the attempt of each entry, or None if the node has not understood Finish."""
         if not batch.entries:
             return []
         if isinstance(outcome, InvalidRequestError):
@@ -217,20 +230,27 @@ class FinishQueue:
             return [UnavailableError(str(outcome) or type(outcome).__name__)] * len(batch.entries)
         if batch.as_older_call:
             self._warn(outcome)
-            return [None]
+            return [outcome.get("corrections", ())]
 
         results = outcome.get("results", ())
         if len(results) != len(batch.entries):
             return None
         self._warn({"warnings": list(dict.fromkeys(w for result in results for w in result.get("warnings", ())))})
-        return [_error_of(result) for result in results]
+        return [_attempt_of(result) for result in results]
 
     def _dropped(self, lane: _Lane, entries: Sequence[_Entry], reason: str) -> None:
+        error = UnavailableError(f"{reason}; {lane.name} dropped: {len(entries)}")
         try:
-            if entries:
-                self._report(lane.loss, UnavailableError(f"{reason}; {lane.name} dropped: {len(entries)}"))
+            if not all(entry.is_awaited for entry in entries):
+                self._report(lane.loss, error)
         finally:
-            _wake(entries)
+            self._wake(dict.fromkeys(entries, error))
+
+    def _wake(self, attempts: Mapping[_Entry, Attempt]) -> None:
+        with self._changed:
+            for entry, attempt in attempts.items():
+                if not entry.tried.done():
+                    entry.tried.set_result(attempt)
 
 
 def _pop_batch(waiting: deque[_Entry], single: bool) -> list[_Entry]:
@@ -242,15 +262,9 @@ def _pop_batch(waiting: deque[_Entry], single: bool) -> list[_Entry]:
     return entries
 
 
-def _error_of(result: _wire.FinishResult) -> WeirError | None:
+def _attempt_of(result: _wire.FinishResult) -> Attempt:
     if "error" not in result:
-        return None
-    kind = InvalidRequestError if result.get("code") == _INVALID_ARGUMENT else UnavailableError
-    return kind(f"Finish failed: {result['error']}")
-
-
-def _wake(entries: Sequence[_Entry]) -> None:
-    for entry in entries:
-        if wake := entry.wake:
-            entry.wake = None
-            wake()
+        return result.get("corrections", ())
+    if result.get("code") == _INVALID_ARGUMENT:
+        return InvalidRequestError(result["error"])
+    return UnavailableError(f"Finish failed: {result['error']}")

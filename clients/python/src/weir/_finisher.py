@@ -1,15 +1,17 @@
 """Sending the batches of a FinishQueue, for threads and for tasks.
 
-`finish` returns when the check's first attempt has ended, since a serverless platform may freeze the process
-afterwards. Retries go on in the background.
+`finish` and `correct` return when the check's first attempt has ended, since a serverless platform may freeze the
+process afterwards. If it failed, `finish` reports the error and `correct` raises it. Retries go on in the background.
 """
 
 import asyncio
 import atexit
+import copy
 import os
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
 from functools import partial
 
 from . import _wire
@@ -17,7 +19,8 @@ from ._call import Method
 from ._charge import Message
 from ._clock import Deadline
 from ._errors import UnavailableError, WeirError
-from ._finish_queue import Batch, FinishQueue, Outcome
+from ._finish_queue import Attempt, Batch, FinishQueue, Outcome
+from ._result import Correction, read_correction
 
 FLUSH_TIMEOUT = 5.0
 _CLOSED = "the client closed before a node accepted them"
@@ -31,15 +34,21 @@ class Finisher:
         self._flushes_at_exit = False
 
     def finish(self, check: Message) -> None:
-        tried = threading.Event()
-        if batch := self._queue.add(check, tried.set):
-            self._send(batch)
-        tried.wait()
+        self._try(check, raises=False)
+
+    def correct(self, check: Message) -> list[Correction]:
+        return _corrections_of(self._try(check, raises=True))
 
     def flush(self) -> None:
         if os.getpid() == self._pid:  # a forked process inherits the exit handlers, but not the threads
             self._queue.wait_until_empty(FLUSH_TIMEOUT)
             self._queue.drop_all(_CLOSED)
+
+    def _try(self, check: Message, *, raises: bool) -> Attempt:
+        tried: Future[Attempt] = Future()
+        if batch := self._queue.add(check, tried, raises=raises):
+            self._send(batch)
+        return tried.result()
 
     def _send(self, batch: Batch) -> None:
         outcome: Outcome = UnavailableError("the call was interrupted")
@@ -76,11 +85,10 @@ class AsyncFinisher:
         self._tasks: set[asyncio.Task[Outcome]] = set()
 
     async def finish(self, check: Message) -> None:
-        """The check stays queued if the caller is cancelled."""
-        tried = asyncio.Event()
-        if batch := self._queue.add(check, tried.set):
-            self._start(batch)
-        await tried.wait()
+        await self._try(check, raises=False)
+
+    async def correct(self, check: Message) -> list[Correction]:
+        return _corrections_of(await self._try(check, raises=True))
 
     async def flush(self) -> None:
         deadline = Deadline(FLUSH_TIMEOUT)
@@ -92,6 +100,13 @@ class AsyncFinisher:
             task.cancel()
         if self._tasks:
             await asyncio.wait(self._tasks)
+
+    async def _try(self, check: Message, *, raises: bool) -> Attempt:
+        """If the caller is cancelled, the check stays queued, and its failure is reported."""
+        tried: asyncio.Future[Attempt] = asyncio.get_running_loop().create_future()
+        if batch := self._queue.add(check, tried, raises=raises):
+            self._start(batch)
+        return await tried
 
     def _start(self, batch: Batch) -> None:
         task = asyncio.create_task(self._send(batch))
@@ -115,3 +130,9 @@ class AsyncFinisher:
         finally:
             while other := self._queue.take():
                 self._start(other)
+
+
+def _corrections_of(attempt: Attempt) -> list[Correction]:
+    if isinstance(attempt, WeirError):
+        raise copy.copy(attempt)  # the callers of a batch must not share a traceback
+    return [read_correction(correction) for correction in attempt]

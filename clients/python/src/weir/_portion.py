@@ -24,7 +24,7 @@ def claim_refund(result: Result, portion: Portion | None, *, has_costs: bool) ->
 
     charge = result._charge
     if portion in ("all", "quotas"):
-        check = charge.refund_in_finish(quotas_only=portion == "quotas")
+        check = charge.refund(quotas_only=portion == "quotas")
     elif portion != "units":
         raise InvalidRequestError(f'refund returned {portion!r}; return "all", "quotas", "units" or None')
     elif not has_costs:

@@ -45,6 +45,7 @@ class FinishResult(TypedDict, total=False):
     error: str
     code: int
     warnings: list[str]
+    corrections: list[Correction]
 
 
 class Response(TypedDict, total=False):

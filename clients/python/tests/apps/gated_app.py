@@ -1,12 +1,13 @@
 """The ASGI and WSGI apps of clients/finish_test.go. Requests wait for /open, and /waiting/N succeeds once N do.
 
-Afterwards, /cost settles 3 of its 10 tokens, and /fail fails.
+Afterwards, /cost settles 3 of its 10 tokens and fails if that raises, and /fail fails.
 """
 
 import asyncio
 import os
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from http import HTTPStatus
 
 import weir
@@ -36,17 +37,23 @@ async def respond(send: Callable, status: int) -> None:
 async def asgi_handler(scope: dict, _receive: Callable, send: Callable) -> None:
     waiting.append(opened := asyncio.Event())
     await opened.wait()
+    status = 500
     if scope["path"] == "/cost":
-        await async_client.settle(scope["weir.result"], costs=USED)
-    await respond(send, 200 if scope["path"] == "/cost" else 500)
+        with suppress(weir.UnavailableError):
+            await async_client.settle(scope["weir.result"], costs=USED)
+            status = 200
+    await respond(send, status)
 
 
 def wsgi_handler(environ: dict, start: Callable) -> list[bytes]:
     waiting.append(opened := threading.Event())
     opened.wait()
+    status = "500 Internal Server Error"
     if environ["PATH_INFO"] == "/cost":
-        client.settle(environ["weir.result"], costs=USED)
-    start("200 OK" if environ["PATH_INFO"] == "/cost" else "500 Internal Server Error", [])
+        with suppress(weir.UnavailableError):
+            client.settle(environ["weir.result"], costs=USED)
+            status = "200 OK"
+    start(status, [])
     return [b"done"]
 
 
