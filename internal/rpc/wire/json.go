@@ -89,7 +89,7 @@ func MarshalJSON(m proto.Message) ([]byte, error) {
 		return batchJSON(b), nil
 	}
 	switch m.(type) {
-	case *weirv1.CheckResponse, *weirv1.CheckBatchResponse, *weirv1.SettleResponse, *weirv1.RefundResponse:
+	case *weirv1.CheckResponse, *weirv1.CheckBatchResponse, *weirv1.SettleResponse, *weirv1.RefundResponse, *weirv1.FinishResponse:
 		m = withZeros{m.ProtoReflect()}
 	}
 	return protojson.Marshal(m)
