@@ -80,6 +80,17 @@ def test_a_failed_settlement_is_raised_and_retried(connect: Connect, fake: FakeN
     assert (first, errors) == (repeat, [])
 
 
+def test_a_passing_404_of_an_ingress_is_retried(connect: Connect, fake: FakeNode, errors: list) -> None:
+    fake.replies |= dict.fromkeys(["Finish", "Settle"], (404, "404 page not found"))
+    client = connect(fake.url, on_error=errors.append)
+    with pytest.raises(weir.UnavailableError):
+        client.settle(client.check({}), cost=3)
+
+    fake.replies.clear()
+    client.__exit__(None, None, None)
+    assert (fake.methods().count("Settle") > 2, errors) == (True, [])
+
+
 def test_an_invalid_settlement_is_raised_and_can_be_replaced(connect: Connect, fake: FakeNode, errors: list) -> None:
     fake.replies["Finish"] = (200, {"results": [{"error": "costs: no", "code": 3}]})
     client = connect(fake.url, on_error=errors.append)

@@ -64,7 +64,7 @@ export interface Slot {
 }
 
 /** Slots that were taken together would otherwise open a connection each. */
-const RENEWALS_IN_FLIGHT = 64;
+const RENEWALS_IN_FLIGHT = 512;
 const CHECK_OPTIONS = ["cost", "costs", "requestId", "requireRemaining"] as const;
 const LOG_INTERVAL_MS = 10_000;
 const MAX_WAIT_MS = 86_400_000;

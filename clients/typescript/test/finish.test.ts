@@ -73,6 +73,19 @@ test("a failed settlement is thrown and retried", async (t) => {
   assert.deepEqual(fake.calls[3], fake.calls[4]);
 });
 
+test("a passing 404 of an ingress is retried", async (t) => {
+  const pass = stopTime(t);
+  const missing = { status: 404, body: "404 page not found" };
+  const fake = new FakeNodes({ Finish: missing, Settle: missing });
+  const weir = fake.connect();
+  await assert.rejects(weir.settle(await weir.check({}), { cost: 3 }), { name: "UnavailableError" });
+
+  fake.replies = {};
+  fake.calls.length = 0;
+  await pass(3);
+  assert.deepEqual(fake.methods, ["Settle"]);
+});
+
 test("an invalid settlement is thrown and can be replaced", async () => {
   const fake = new FakeNodes({ Finish: { body: { results: [{ error: "costs: no", code: 3 }] } } });
   const weir = fake.connect();
@@ -105,13 +118,13 @@ test("renewals are bounded and delay no release", async (t) => {
   };
   const weir = new Weir("a.invalid", { fetch, timeoutMs: PATIENT_MS });
   const ends: (() => void)[] = [];
-  const holds = Array.from({ length: 66 }, () => weir.hold({}, () => new Promise<void>((resolve) => ends.push(resolve))));
-  await until(() => ends.length === 66);
+  const holds = Array.from({ length: 514 }, () => weir.hold({}, () => new Promise<void>((resolve) => ends.push(resolve))));
+  await until(() => ends.length === 514);
   t.mock.timers.tick(1);
 
-  ends[64]?.();
+  ends[512]?.();
   await Promise.race(holds);
-  assert.equal(renewals.length, 64);
+  assert.equal(renewals.length, 512);
 
   for (const answer of renewals.splice(0)) answer();
   await until(() => renewals.length > 0);

@@ -4,7 +4,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable
 
-RENEWALS_IN_FLIGHT = 64
+RENEWALS_IN_FLIGHT = 512
 
 
 class Holding:
