@@ -56,10 +56,15 @@ func listen(t *lab.Trial, f *lab.Flags, required ...string) net.Listener {
 
 // startServer runs a program on a free address, which it returns.
 func startServer(t *lab.Trial, name string, command func(addr string) []string) string {
+	return startProgram(t, func(addr string) harness.Program { return harness.Program{Name: name, Args: command(addr)} })
+}
+
+// startProgram is startServer for a program that needs further settings.
+func startProgram(t *lab.Trial, program func(addr string) harness.Program) string {
 	port, err := t.Group().Port()
 	t.Must(err)
 	addr := harness.Host{}.Address(port)
-	p, err := t.Group().Start(harness.Program{Name: name, Args: command(addr)})
+	p, err := t.Group().Start(program(addr))
 	t.Must(err)
 	t.Must(p.AwaitListener(t.Ctx, addr))
 	return addr
