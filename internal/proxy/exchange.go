@@ -46,6 +46,8 @@ type exchange struct {
 	attributes map[string]string
 	// upload is nil for a request without a body.
 	upload *upload
+	// header is what the app gets. The check may see further keys.
+	header http.Header
 
 	// The following are set once the request is admitted.
 	w       http.ResponseWriter
@@ -83,7 +85,9 @@ func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 	}
 
 	defer x.correct(r.Context()) // also when ReverseProxy aborts a broken response with a panic
-	x.reverse.ServeHTTP(w, r.WithContext(ctx))
+	out := r.WithContext(ctx)
+	out.Header = x.header
+	x.reverse.ServeHTTP(w, out)
 }
 
 // RoundTrip calls the app, and keeps its cost out of informational responses.
@@ -154,7 +158,9 @@ func (x *exchange) receive(res *http.Response) error {
 func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	x.closeIfUploading()
 
-	if op, ok := errors.AsType[*net.OpError](err); x.callerLeft() && (!ok || op.Op != "dial") {
+	op, _ := errors.AsType[*net.OpError](err)
+	unreachable := op != nil && op.Op == "dial" && !errors.Is(err, context.Canceled)
+	if x.callerLeft() && !unreachable {
 		x.outcome = abandoned
 		headers.Invalid("The request was broken off.").Write(w)
 		return

@@ -85,7 +85,7 @@ func TestAFloodPassesOnlyTheLimit(t *testing.T) {
 
 		var served atomic.Int64
 		app := servePipes(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
-		p.app.pools().usual.DialContext = func(context.Context, string, string) (net.Conn, error) { return app.dial(), nil }
+		p.app.connect = func(context.Context, string, string) (net.Conn, error) { return app.dial(), nil }
 		callers := servePipes(t, p)
 		s := &site{Proxy: p, t: t, key: "flooder"}
 

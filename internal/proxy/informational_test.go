@@ -73,7 +73,7 @@ func TestInformationalResponses(t *testing.T) {
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n"+string(data))
 		}
 		impatient := func(c *setup) {
-			c.adjust = func(p *Proxy, _ *http.Server) { p.app.pools().usual.ExpectContinueTimeout = time.Millisecond }
+			c.adjust = func(p *Proxy, _ *http.Server) { p.app.pools().http1.ExpectContinueTimeout = time.Millisecond }
 		}
 
 		for range 10 { // the fault is a race

@@ -2,6 +2,7 @@
 // It decides nothing itself, and has one app.
 //
 // A request is screened (request.go), checked by the middleware, and forwarded (exchange.go).
+// The transport chooses its connection to the app, and sends it again where that is safe (transport.go).
 // The call to the app does not end when the caller hangs up. The app would go on working, so the
 // caller could exceed a concurrency limit, and avoid a cost that is reported afterwards.
 // Refunds and reported costs join the message that ends the request (corrections.go).
@@ -27,7 +28,7 @@ import (
 
 // Config configures a Proxy. Errors name the flags of weir proxy.
 type Config struct {
-	// App is a URL without a path. AppTLS may be nil.
+	// App is an http or https URL without a path, or unix: and the path of a socket. AppTLS may be nil.
 	App    *url.URL
 	AppTLS *tls.Config
 	Node   middleware.Node
@@ -36,6 +37,8 @@ type Config struct {
 
 	// KeyHeader is as in middleware.Config.
 	KeyHeader string
+	// KeyQuery names a parameter of the query whose values count as API keys, beside those of the headers.
+	KeyQuery string
 	// Attributes are sent with every check.
 	Attributes map[string]string
 	// AttributeHeaders names a header for each attribute. Only those of Proxies are read.
@@ -46,6 +49,8 @@ type Config struct {
 	Origins []string
 	// ClosedRoutes are patterns of the routes to refuse while no node answers.
 	ClosedRoutes []string
+	// SkippedRoutes are patterns of the routes to forward without a check.
+	SkippedRoutes []string
 	// BillErrors turns off the refund of requests that the app has failed.
 	BillErrors bool
 }
@@ -54,6 +59,8 @@ type Config struct {
 type Proxy struct {
 	config  Config
 	guarded guardedHeaders
+	// skips reports whether a request is on one of Config.SkippedRoutes.
+	skips func(*http.Request) bool
 	// chain answers preflights, and screens, checks and forwards the other requests.
 	chain http.Handler
 	app   *transport
@@ -77,13 +84,17 @@ type Proxy struct {
 
 // New returns a proxy, and registers its metrics.
 func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
-	closed, err := matchRoutes(c.ClosedRoutes)
+	closed, err := matchAnyReading(c.ClosedRoutes)
 	if err != nil {
 		return nil, fmt.Errorf("--fail-closed: %w", err)
 	}
+	skips, err := matchEveryReading(c.SkippedRoutes)
+	if err != nil {
+		return nil, fmt.Errorf("--skip-check: %w", err)
+	}
 
 	p := &Proxy{
-		config: c, guarded: guardHeaders(c), app: newTransport(c.AppTLS),
+		config: c, guarded: guardHeaders(c), skips: skips, app: newTransport(c.App, c.AppTLS),
 		hangUpWait: 5 * time.Minute, discardWait: 2 * time.Second, abortWait: time.Second,
 	}
 	limiter := middleware.New(middleware.Config{
@@ -101,6 +112,15 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 	p.limiter = limiter
 	p.aborted, p.abort = context.WithCancel(context.Background())
 	return p, nil
+}
+
+// DialApp reports whether the app accepts a connection. It sends no request.
+func (p *Proxy) DialApp(ctx context.Context) error {
+	conn, err := p.app.dial(ctx, "", "")
+	if err != nil {
+		return fmt.Errorf("the app accepts no connection: %w", err)
+	}
+	return conn.Close()
 }
 
 // ServeHTTP answers one request.
@@ -125,10 +145,11 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // screen refuses the requests that cannot be counted as the app would read them.
 // Of the others, it reads the attributes, and removes the headers that the app must not get.
-func (p *Proxy) screen(next http.Handler) http.Handler {
+// It then forwards a request that needs no check, and passes the rest to limited.
+func (p *Proxy) screen(limited http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := exchangeIn(r.Context())
-		err := checkTarget(r)
+		err := checkRequest(r)
 		if err == nil && x.peer.listed && len(p.config.AttributeHeaders) > 0 {
 			x.attributes = map[string]string{}
 			maps.Copy(x.attributes, p.config.Attributes)
@@ -140,6 +161,12 @@ func (p *Proxy) screen(next http.Handler) http.Handler {
 			return
 		}
 		p.guarded.clean(r.Header, x.peer.listed)
-		next.ServeHTTP(w, r)
+		x.header = r.Header
+
+		if p.skips(r) {
+			x.forward(w, r)
+			return
+		}
+		limited.ServeHTTP(w, p.withQueryKeys(r))
 	})
 }

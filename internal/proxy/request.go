@@ -13,10 +13,14 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/propagation"
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/model/httpfields"
 )
+
+// clientHeaders are those from which apps take the caller's address, in the spelling of http.Header.
+var clientHeaders = []string{"X-Forwarded-For", "X-Real-Ip", "True-Client-Ip"}
 
 // peer is the other end of a caller's connection.
 type peer struct {
@@ -30,23 +34,39 @@ func (p *Proxy) peerOf(r *http.Request) peer {
 	address := remote.Addr().Unmap().WithZone("")
 	listed := p.config.Proxies.Trust(address)
 
-	if !listed && len(r.Header["X-Forwarded-For"]) > 0 && headers.Private.Trust(address) {
-		p.log.Warn(r.Context(), "ignoring X-Forwarded-For; if the peer is your gateway or load balancer, and sets that header, list it in --trusted-proxies; "+
+	namesClient := slices.ContainsFunc(clientHeaders, func(name string) bool { return len(r.Header[name]) > 0 })
+	if !listed && namesClient && headers.Private.Trust(address) {
+		p.log.Warn(r.Context(), "ignoring X-Forwarded-For, X-Real-IP and True-Client-IP; "+
+			"if the peer is your gateway or load balancer, and sets X-Forwarded-For, list it in --trusted-proxies; "+
 			"do not list a Docker bridge, whose port proxy passes on what clients send", "peer", address)
 	}
 	return peer{address, listed}
 }
 
-// checkTarget refuses a tunnel, whose content would not be counted, and a target that is no path.
-func checkTarget(r *http.Request) error {
+// checkRequest refuses a tunnel, whose content would not be counted, and what cannot be sent to the app.
+func checkRequest(r *http.Request) error {
 	switch {
 	case r.Method == http.MethodConnect:
 		return errors.New("the method CONNECT is not supported")
 	case r.URL.Opaque != "", strings.Contains(r.RequestURI, " "): // HTTP/2 can carry a space
 		return errors.New("the request's target must be a path without spaces")
+	case !httpguts.ValidHeaderFieldName(r.Method): // both are tokens
+		return errors.New("the request's method must be one word, such as GET")
+	case !httpguts.ValidHostHeader(r.Host):
+		return errors.New("the request's host must be a name or address in ASCII")
+	case httpguts.HeaderValuesContainsToken(r.Header["Connection"], "Upgrade") && strings.ContainsFunc(r.Header.Get("Upgrade"), isUnprintable):
+		return errors.New("header Upgrade must name a protocol in printable ASCII, such as websocket")
+	}
+
+	for name := range r.Trailer {
+		if !httpguts.ValidHeaderFieldName(name) {
+			return errors.New("header Trailer must list the names of headers, separated by commas")
+		}
 	}
 	return nil
 }
+
+func isUnprintable(c rune) bool { return c < ' ' || c > '~' }
 
 // guardedHeaders holds the headers that a check is made from. Many servers, such as PHP's, read
 // X_Api_Key and X.Api.Key as X-Api-Key, so the app must get no other spelling of them.
@@ -75,7 +95,9 @@ func (g guardedHeaders) passes(name string, listed bool) bool {
 		return true
 	case httpfields.StartsLike(name, "Weir-"), slices.ContainsFunc(g.keys, imitated), slices.ContainsFunc(g.attributes, imitated):
 		return false
-	case slices.Contains(g.attributes, name):
+	case slices.ContainsFunc(clientHeaders, imitated):
+		return false
+	case slices.Contains(g.attributes, name), slices.Contains(clientHeaders, name):
 		return listed
 	case name == "Forwarded", httpfields.StartsLike(name, "X-Forwarded-"):
 		return listed && !strings.ContainsAny(name, "_.!#$%&'*+^`|~") // the other punctuation that a name can have
@@ -85,6 +107,9 @@ func (g guardedHeaders) passes(name string, listed bool) bool {
 
 func (g guardedHeaders) clean(h http.Header, listed bool) {
 	maps.DeleteFunc(h, func(name string, _ []string) bool { return !g.passes(name, listed) })
+	if httpfields.OffersH2C(h) {
+		delete(h, "Upgrade")
+	}
 }
 
 // cleanTrailer removes the keys too, since some servers merge trailers into the headers.
@@ -97,7 +122,7 @@ func (g guardedHeaders) cleanTrailer(trailer http.Header) {
 
 // rewrite makes the request to the app.
 func (x *exchange) rewrite(r *httputil.ProxyRequest) {
-	r.Out.URL = target(x.proxy.config.App, r.In.URL)
+	r.Out.URL = target(x.proxy.app.dialer, r.In.URL)
 	x.peer.setForwarding(r.Out.Header, r.In)
 	propagation.TraceContext{}.Inject(r.Out.Context(), propagation.HeaderCarrier(r.Out.Header)) // only while tracing is on
 
@@ -107,9 +132,9 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 }
 
 // target returns the app's URL with the path and query as they were sent.
-func target(app, sent *url.URL) *url.URL {
-	u := &url.URL{Scheme: app.Scheme, Host: app.Host, RawQuery: sent.RawQuery, ForceQuery: sent.ForceQuery}
-	path := cmp.Or(sent.RawPath, sent.EscapedPath())
+func target(app *dialer, sent *url.URL) *url.URL {
+	u := &url.URL{Scheme: app.scheme, Host: app.host, RawQuery: sent.RawQuery, ForceQuery: sent.ForceQuery}
+	path := sentPath(sent)
 	if !strings.HasPrefix(path, "//") {
 		u.Opaque = path // net/http writes it unchanged
 		return u
@@ -130,6 +155,8 @@ func target(app, sent *url.URL) *url.URL {
 	u.RawPath = valid.String()
 	return u
 }
+
+func sentPath(u *url.URL) string { return cmp.Or(u.RawPath, u.EscapedPath()) }
 
 // setForwarding passes on a listed proxy's forwarding headers, and sets ours for another peer.
 func (p peer) setForwarding(h http.Header, in *http.Request) {
@@ -152,8 +179,13 @@ func (p peer) setForwarding(h http.Header, in *http.Request) {
 	if p.address.Is6() {
 		node = `"[` + address + `]"`
 	}
+	host := ""
+	if in.Host != "" { // HTTP/1.0 needs none
+		h["X-Forwarded-Host"] = []string{in.Host}
+		host = ";host=" + strconv.Quote(in.Host)
+	}
+
 	h["X-Forwarded-For"] = []string{address}
-	h["X-Forwarded-Host"] = []string{in.Host}
 	h["X-Forwarded-Proto"] = []string{scheme}
-	h["Forwarded"] = []string{"for=" + node + ";host=" + strconv.Quote(in.Host) + ";proto=" + scheme}
+	h["Forwarded"] = []string{"for=" + node + host + ";proto=" + scheme}
 }

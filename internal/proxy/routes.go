@@ -3,34 +3,92 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
+	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/quota"
 )
 
-// matchRoutes returns a test of a check's route. It uses the matcher of policies, with
+// matchAnyReading returns a test of a check's route. It uses the matcher of policies, with
 // ignoreRouteCase, so that no spelling of a path escapes a pattern.
-func matchRoutes(patterns []string) (func(attributes map[string]string) bool, error) {
+func matchAnyReading(patterns []string) (func(attributes map[string]string) bool, error) {
 	var set quota.Set
 	for i, pattern := range patterns {
-		pattern = strings.TrimSpace(pattern)
-		if !strings.ContainsAny(pattern, "/*") {
-			return nil, fmt.Errorf(`%q is no route; write "POST /login", "/admin/*", or "*" for all`, pattern)
-		}
-
-		policies, err := quota.Parse(fmt.Appendf(nil,
-			`[{ id: route-%d, match: { route: %q }, ignoreRouteCase: true, key: ip, limit: 1/s, onStoreFailure: closed }]`, i, pattern))
+		policy, err := routePolicy(i, pattern)
 		if err != nil {
 			return nil, err
 		}
-		for _, warning := range quota.Lint(policies) {
-			if _, fault, _ := strings.Cut(warning, ": "); strings.Contains(fault, "never matches") || strings.Contains(fault, "taken literally") {
-				return nil, errors.New(fault)
-			}
-		}
-		set.Policies = append(set.Policies, policies...)
+		set.Policies = append(set.Policies, policy)
 	}
 
 	index := quota.NewIndex(set, nil)
 	return func(attributes map[string]string) bool { return len(index.Resolve(attributes)) > 0 }, nil
+}
+
+// matchEveryReading returns a test that a request is on one of the routes, however the app reads its path.
+// That is how the except of a policy works. Letter case counts, and GET includes HEAD.
+func matchEveryReading(patterns []string) (func(*http.Request) bool, error) {
+	if len(patterns) == 0 {
+		return func(*http.Request) bool { return false }, nil
+	}
+
+	var routes quota.Patterns
+	for i, pattern := range patterns {
+		if _, err := routePolicy(i, pattern); err != nil {
+			return nil, err
+		}
+
+		pattern = strings.TrimSpace(pattern)
+		routes = append(routes, pattern)
+		if method, path, _ := strings.Cut(pattern, " "); strings.EqualFold(method, http.MethodGet) {
+			routes = append(routes, http.MethodHead+" "+path)
+		}
+	}
+
+	others, err := routePolicy(0, "*")
+	if err != nil {
+		return nil, err
+	}
+	others.IgnoreRouteCase = false
+	others.Except = []quota.Conditions{{"route": routes}}
+	index := quota.NewIndex(quota.Set{Policies: []quota.Policy{others}}, nil)
+
+	return func(r *http.Request) bool {
+		path := sentPath(r.URL)
+		if hidesRoute(path) {
+			return false
+		}
+
+		attributes := map[string]string{}
+		headers.SetRoute(attributes, r.Method, path)
+		return len(index.Resolve(attributes)) == 0
+	}, nil
+}
+
+// hidesRoute reports whether an app may route by only a part of a path. A URL parser takes //static/api
+// for a host and /api, and PHP runs api.php for /api.php/site.css.
+func hidesRoute(path string) bool {
+	decoded := strings.ToLower(strings.ReplaceAll(unescape(path), `\`, "/"))
+	return strings.HasPrefix(decoded, "//") || strings.Contains(decoded, ".php/")
+}
+
+// routePolicy returns a policy that matches one route, or says why the pattern would match none.
+func routePolicy(id int, pattern string) (quota.Policy, error) {
+	pattern = strings.TrimSpace(pattern)
+	if !strings.ContainsAny(pattern, "/*") {
+		return quota.Policy{}, fmt.Errorf(`%q is no route; write "POST /login", "/admin/*", or "*" for all`, pattern)
+	}
+
+	policies, err := quota.Parse(fmt.Appendf(nil,
+		`[{ id: route-%d, match: { route: %q }, ignoreRouteCase: true, key: ip, limit: 1/s, onStoreFailure: closed }]`, id, pattern))
+	if err != nil {
+		return quota.Policy{}, err
+	}
+	for _, warning := range quota.Lint(policies) {
+		if _, fault, _ := strings.Cut(warning, ": "); strings.Contains(fault, "never matches") || strings.Contains(fault, "taken literally") {
+			return quota.Policy{}, errors.New(fault)
+		}
+	}
+	return policies[0], nil
 }

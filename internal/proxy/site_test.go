@@ -35,6 +35,7 @@ policies:
   - { <<: *common, id: tokens, unit: tokens, algorithm: quota, period: lifetime, limit: 1000 }
   - { <<: *common, id: slots, algorithm: concurrency, limit: 2, lease: 1h }
   - { id: flood, match: { plan: flood }, key: apiKey, limit: 30/day, onStoreFailure: closed }
+  - { id: metered, match: { plan: metered }, key: apiKey, algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed }
   - { id: user, match: { plan: pro }, key: user, limit: 30/day, onStoreFailure: closed }`
 
 // stuckAfter is a wait that only a broken proxy reaches.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -72,6 +73,7 @@ func TestTheAppGetsTheHeadersThatWereCounted(t *testing.T) {
 	forwarding := []string{
 		"X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Forwarded-Host: a.example", "X-Forwarded-Port: 443", "Forwarded: for=192.0.2.1",
 		"X_Forwarded_For: 192.0.2.2", "X-Forwarded.Proto: ftp", "X-User: ann", "X_User: bob",
+		"X-Real-IP: 192.0.2.1", "True-Client-IP: 192.0.2.1", "X_Real_IP: 192.0.2.2", "True.Client.IP: 192.0.2.2",
 	}
 	userHeader := func(c *setup) { c.AttributeHeaders = map[string]string{"user": "X-User"} }
 
@@ -99,6 +101,7 @@ func TestTheAppGetsTheHeadersThatWereCounted(t *testing.T) {
 		"listed peer": {func(c *setup) { userHeader(c); trustLoopback(c) }, forwarding, http.Header{
 			"X-Forwarded-For": {"192.0.2.1, 127.0.0.1"}, "X-Forwarded-Proto": {"https"}, "X-Forwarded-Host": {"a.example"},
 			"X-Forwarded-Port": {"443"}, "Forwarded": {"for=192.0.2.1"}, "X-User": {"ann"},
+			"X-Real-Ip": {"192.0.2.1"}, "True-Client-Ip": {"192.0.2.1"},
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -113,6 +116,39 @@ func TestTheAppGetsTheHeadersThatWereCounted(t *testing.T) {
 			assert.Equal(t, c.want, receive(t, seen).Header)
 		})
 	}
+}
+
+func TestARequestThatCannotBeForwardedIsNotBlamedOnTheApp(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startNode(t), answer(200))
+
+	assert.Contains(t, s.send("GET /", "Connection: Upgrade", "Upgrade: wé").reply().text(), "header Upgrade must")
+	assert.Contains(t, s.send("POST /", "Transfer-Encoding: chunked", "Trailer: a b").write("0\r\n\r\n").reply().text(), "header Trailer must")
+
+	for name, change := range map[string]func(*http.Request){
+		"method": func(r *http.Request) { r.Method = "GET /admin" },
+		"host":   func(r *http.Request) { r.Host = "a b" },
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil) // as HTTP/2 can carry it
+		change(r)
+		w := httptest.NewRecorder()
+		s.ServeHTTP(w, r)
+		assert.Equal(t, http.StatusBadRequest, w.Code, name)
+	}
+
+	assert.Equal(t, http.StatusOK, s.send("GET /", "Upgrade: wé").reply().StatusCode, "without Connection, it is no offer")
+	s.requireCharges(billed)
+	assert.Equal(t, 4, s.count(notForwarded))
+}
+
+func TestARequestWithoutAHostIsGivenNone(t *testing.T) {
+	t.Parallel()
+	app, seen := recorder()
+	startSite(t, startNode(t), app).dial().write("GET / HTTP/1.0\r\n\r\n").reply()
+
+	got := receive(t, seen).Header
+	assert.NotContains(t, got, "X-Forwarded-Host")
+	assert.Equal(t, "for=127.0.0.1;proto=http", got.Get("Forwarded"))
 }
 
 func TestTheCallerGetsTheAnswerAsSent(t *testing.T) {

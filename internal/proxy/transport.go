@@ -2,27 +2,28 @@ package proxy
 
 import (
 	"crypto/tls"
-	"net"
 	"net/http"
+	"net/http/httptrace"
+	"net/url"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	connectTimeout = 5 * time.Second
 	// appIdleTimeout is shorter than that of common servers, such as gunicorn's 2 s.
-	// A request that meets a closing connection could not be repeated.
+	// A POST that meets a closing connection could not be repeated.
 	appIdleTimeout     = time.Second
 	maxIdleConnections = 4096
 	// continueTimeout is how long an upload waits for an app that ignores Expect: 100-continue.
 	continueTimeout = time.Second
 )
 
-// transport carries requests to the app.
+// transport carries requests to the app. It chooses their connections, and decides which are sent again.
 type transport struct {
-	tls *tls.Config
+	*dialer
+	keepAlive keepAlive
+
 	// maxAge is how long connections take new requests. Busy ones would otherwise never follow the app's name to a new address.
 	maxAge  time.Duration
 	current atomic.Pointer[pools]
@@ -30,13 +31,12 @@ type transport struct {
 
 // pools holds the connections of one generation.
 type pools struct {
-	created time.Time
-	// usual speaks HTTP/1.1, or HTTP/2 where TLS negotiates it. Upgrades need http1, and gRPC needs http2.
-	usual, http1, http2 *http.Transport
+	created      time.Time
+	http1, http2 *http.Transport
 }
 
-func newTransport(config *tls.Config) *transport {
-	t := &transport{tls: config, maxAge: 30 * time.Second}
+func newTransport(app *url.URL, config *tls.Config) *transport {
+	t := &transport{dialer: newDialer(app, config), maxAge: 30 * time.Second}
 	t.current.Store(t.newPools())
 	return t
 }
@@ -44,18 +44,61 @@ func newTransport(config *tls.Config) *transport {
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	p := t.pools()
 	switch {
-	case len(r.Header["Upgrade"]) > 0:
-		return p.http1.RoundTrip(r)
-	case r.ProtoMajor == 2 && isGRPC(r.Header.Get("Content-Type")):
+	case t.needsHTTP2(r):
 		return p.http2.RoundTrip(r)
+	case !isRepeatable(r) && !t.keepAlive.works.Load():
+		return t.sendOnNewConnection(p.http1, r)
 	}
-	return p.usual.RoundTrip(r)
+
+	var first attempt
+	res, err := p.http1.RoundTrip(first.watch(r))
+	switch {
+	case err == nil && first.earlierRequests > 0:
+		t.keepAlive.reused()
+	case err != nil && first.foundClosed(r):
+		if first.earlierRequests == 1 {
+			t.keepAlive.closed()
+		}
+		if isRepeatable(r) || first.sentNothing() {
+			return t.sendOnNewConnection(p.http1, r)
+		}
+	}
+	return res, err
 }
 
-// isGRPC leaves out gRPC-Web, which works over HTTP/1.1.
-func isGRPC(contentType string) bool {
-	rest, ok := strings.CutPrefix(contentType, "application/grpc")
-	return ok && !strings.HasPrefix(rest, "-web")
+// needsHTTP2 selects gRPC, and the streams of Connect where TLS can negotiate HTTP/2. Other requests avoid it,
+// since those that cross the app's GOAWAY are lost.
+func (t *transport) needsHTTP2(r *http.Request) bool {
+	if r.ProtoMajor != 2 {
+		return false
+	}
+
+	contentType := r.Header.Get("Content-Type")
+	if rest, isGRPC := strings.CutPrefix(contentType, "application/grpc"); isGRPC {
+		return !strings.HasPrefix(rest, "-web")
+	}
+	return t.scheme == "https" && strings.HasPrefix(contentType, "application/connect+")
+}
+
+// isRepeatable reports whether the app may get a request twice. The proxy keeps no body to send again.
+func isRepeatable(r *http.Request) bool {
+	return r.Method != http.MethodPost && r.Method != http.MethodPatch && r.Body == nil
+}
+
+// sendOnNewConnection uses a connection for one request, and then watches whether the app leaves it open.
+func (t *transport) sendOnNewConnection(pool *http.Transport, r *http.Request) (*http.Response, error) {
+	conn, err := pool.NewClientConn(r.Context(), t.scheme, t.host)
+	if err != nil {
+		return nil, err
+	}
+
+	// net/http closes a connection that does not become idle.
+	trace := &httptrace.ClientTrace{PutIdleConn: func(error) { t.keepAlive.watch(conn) }}
+	res, err := conn.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	if err != nil {
+		_ = conn.Close()
+	}
+	return res, err
 }
 
 // pools returns the current generation. The connections of the last one close when they are idle.
@@ -69,37 +112,26 @@ func (t *transport) pools() *pools {
 }
 
 func (t *transport) newPools() *pools {
-	var usual, http1, http2 http.Protocols
-	usual.SetHTTP1(true)
-	usual.SetHTTP2(true)
-	http1.SetHTTP1(true)
-	http2.SetHTTP2(true)
-	http2.SetUnencryptedHTTP2(true)
-	return &pools{created: time.Now(), usual: t.newPool(usual), http1: t.newPool(http1), http2: t.newPool(http2)}
+	http1 := newPool()
+	http1.Protocols.SetHTTP1(true)
+	http1.DialContext = t.dialHTTP1
+	http1.DialTLSContext = t.dialHTTP1
+	http1.Proxy = refuseRepeat
+
+	http2 := newPool()
+	http2.Protocols.SetHTTP1(t.scheme == "https") // for an app that serves Connect without HTTP/2
+	http2.Protocols.SetHTTP2(true)
+	http2.Protocols.SetUnencryptedHTTP2(true)
+	http2.DialContext = t.dial
+	http2.TLSClientConfig = t.tls.Clone()
+	http2.TLSHandshakeTimeout = connectTimeout
+
+	return &pools{created: time.Now(), http1: http1, http2: http2}
 }
 
-func (t *transport) newPool(protocols http.Protocols) *http.Transport {
+func newPool() *http.Transport {
 	return &http.Transport{
-		Protocols: &protocols, DisableCompression: true, ExpectContinueTimeout: continueTimeout,
-		DialContext:     (&net.Dialer{Timeout: connectTimeout}).DialContext,
-		TLSClientConfig: t.tls.Clone(), TLSHandshakeTimeout: connectTimeout,
+		Protocols: new(http.Protocols), DisableCompression: true, ExpectContinueTimeout: continueTimeout,
 		MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: appIdleTimeout,
 	}
 }
-
-// bufferBytes is the size of a TLS record. Each open response holds one buffer.
-const bufferBytes = 16 << 10
-
-// bufferPool is an httputil.BufferPool.
-type bufferPool struct{ free sync.Pool }
-
-var buffers bufferPool
-
-func (b *bufferPool) Get() []byte {
-	if buffer, ok := b.free.Get().(*[bufferBytes]byte); ok {
-		return buffer[:]
-	}
-	return make([]byte, bufferBytes)
-}
-
-func (b *bufferPool) Put(buffer []byte) { b.free.Put((*[bufferBytes]byte)(buffer)) }
