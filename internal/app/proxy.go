@@ -33,6 +33,7 @@ type proxyProcess struct {
 	protection   member.Protection
 	currentToken atomic.Pointer[string]
 	registry     *prometheus.Registry
+	tokenProbe   *tokenProbe
 	proxy        *proxy.Proxy
 }
 
@@ -77,6 +78,7 @@ func (p *proxyProcess) load() error {
 	if err != nil {
 		return err
 	}
+	p.tokenProbe = newTokenProbe(config.Node)
 	config.AppTLS = p.protection.TLS.FollowingConfig("", config.App.Hostname())
 	p.proxy, err = proxy.New(config, p.registry)
 	return err
@@ -118,6 +120,25 @@ func (p *proxyProcess) dialNodes() (middleware.Node, error) {
 	return node, nil
 }
 
+// adminEndpoints returns those of --admin-listen. Readiness does not need a node that answers,
+// or their outage would take every proxy out of service.
+func (p *proxyProcess) adminEndpoints(signal context.Context) http.Handler {
+	ready := member.UntilStopping(signal, p.tokenProbe.ready)
+	endpoints := http.NewServeMux()
+	member.HandleOps(endpoints, p.registry, ready)
+
+	endpoints.HandleFunc("GET /readyz/app", func(w http.ResponseWriter, r *http.Request) {
+		err := ready()
+		if err == nil {
+			err = p.proxy.DialApp(r.Context())
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	return endpoints
+}
+
 // serve runs the listeners until signal ends. The admin endpoints and the reloads last until the requests have finished.
 func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener) error {
 	host, _ := os.Hostname()
@@ -130,12 +151,11 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 	running, finish := context.WithCancel(context.WithoutCancel(signal))
 	defer finish()
 
-	// Readiness does not depend on the nodes, or their outage would take every proxy out of service.
-	endpoints := http.NewServeMux()
-	member.HandleOps(endpoints, p.registry, member.UntilStopping(signal, func() error { return nil }))
+	endpoints := p.adminEndpoints(signal)
 	settings := &member.Settings{Name: host, TLS: p.tls}
 	watch := settings.NewWatch(p.registry, map[string]string{"--token-file": p.tokenFile})
 	group.Go(func() error { watch.Run(running); return nil })
+	group.Go(func() error { p.tokenProbe.run(running); return nil })
 	group.Go(settings.ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
 	group.Go(func() error { return serve.HTTP(running, admin, endpoints) })
 	group.Go(func() error {

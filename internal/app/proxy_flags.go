@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 
 // defaultAdminListen is on loopback, since a proxy may face the internet.
 const defaultAdminListen = "127.0.0.1:8001"
+
+var parameterName = regexp.MustCompile(`^[\w$-][\w$.:\[\]-]*$`)
 
 // ProxyConfig is weir proxy.
 type ProxyConfig struct {
@@ -38,8 +41,8 @@ type ProxyConfig struct {
 // Register adds the flags.
 func (c *ProxyConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.listen, "listen", ":8000", "address at which callers reach the app")
-	f.StringVar(&c.adminListen, "admin-listen", defaultAdminListen, "address of /readyz, /livez and /metrics, in plain HTTP")
-	f.StringVar(&c.app, "app", "", "URL of the app, such as http://localhost:3000")
+	f.StringVar(&c.adminListen, "admin-listen", defaultAdminListen, "address of /readyz, /readyz/app, /livez and /metrics, in plain HTTP")
+	f.StringVar(&c.app, "app", "", "URL of the app, such as http://localhost:3000, or its socket, such as unix:/run/app.sock")
 	f.StringSliceVar(&c.nodes, "node", []string{"http://localhost:8081"}, "URLs of the nodes in this region")
 	f.StringVar(&c.token, "token", "", "API token for the nodes, with role caller; prefer WEIR_TOKEN or --token-file")
 	f.StringVar(&c.tokenFile, "token-file", "", "file that holds the API token; reloaded when it changes")
@@ -49,15 +52,17 @@ func (c *ProxyConfig) Register(f *pflag.FlagSet) {
 
 	h := &c.handler
 	f.StringVar(&h.KeyHeader, "key-header", "", "header from which the app reads API keys (default: both X-Api-Key and Authorization count)")
+	f.StringVar(&h.KeyQuery, "key-query", "", "query parameter from which the app reads API keys, such as api_key; keys in headers still count")
 	f.StringToStringVar(&h.Attributes, "attribute", nil, "attribute of every check, as `NAME=VALUE`; may be repeated. plan is free, unless you set it, or remove it with plan=")
 	f.StringToStringVar(&h.AttributeHeaders, "attribute-header", nil,
 		"read an attribute from a header of --trusted-proxies, as `NAME=HEADER`; may be repeated. They must overwrite the caller's header")
 	f.Lookup("attribute").DefValue = ""
 	f.Lookup("attribute-header").DefValue = ""
-	f.Var((*proxiesFlag)(&h.Proxies), "trusted-proxies", "addresses or CIDR networks of the gateways and load balancers whose X-Forwarded-* and Forwarded headers are believed (default: none)")
+	f.Var((*proxiesFlag)(&h.Proxies), "trusted-proxies", "addresses or CIDR networks of the gateways and load balancers whose X-Forwarded-*, Forwarded, X-Real-IP and True-Client-IP headers are believed (default: none)")
 	f.StringSliceVar(&h.Origins, "allow-origins", nil, "origins whose pages may call the app from a browser, such as https://app.example; * allows all, without cookies")
 	f.StringSliceVar(&h.ClosedRoutes, "fail-closed", nil, `routes that get 503 while no node answers, such as "POST /login", or * for all (default: requests pass uncounted)`)
 	f.Var(quota.DurationFlag(&h.CheckTimeout, client.DefaultTimeout), "check-timeout", "how long a request waits for a node's answer before it counts as undecided; at least 400ms")
+	f.StringSliceVar(&h.SkippedRoutes, "skip-check", nil, `routes that pass without a check, unlimited and unbilled, such as "GET /healthz,GET /static/*"`)
 	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer")
 
 	f.Var(quota.DurationFlag(&c.shutdownDelay, 5*time.Second), "shutdown-delay", "after SIGTERM, keep accepting requests for this time while health checks fail")
@@ -78,6 +83,8 @@ func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
 		return h, errors.New("--node is empty; list at least one, for example http://localhost:8081")
 	case h.KeyHeader != "" && !httpguts.ValidHeaderFieldName(h.KeyHeader):
 		return h, fmt.Errorf("--key-header: %q must name one header, for example X-Api-Key", h.KeyHeader)
+	case h.KeyQuery != "" && !parameterName.MatchString(h.KeyQuery):
+		return h, errors.New("--key-query must be the name of one parameter, without ? or =, for example api_key")
 	case len(h.AttributeHeaders) > 0 && len(h.Proxies) == 0:
 		return h, errors.New("--attribute-header needs --trusted-proxies, which lists the gateways that set the header")
 	}
@@ -94,11 +101,25 @@ func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
 	maps.Copy(h.Attributes, c.handler.Attributes)
 	maps.DeleteFunc(h.Attributes, func(_, value string) bool { return value == "" })
 
-	h.App, err = serverURL("app", c.app, "http://localhost:3000")
-	if err == nil && strings.Trim(h.App.Path, "/") != "" {
+	h.App, err = appURL(c.app)
+	return h, err
+}
+
+// appURL parses --app.
+func appURL(text string) (*url.URL, error) {
+	if path, isSocket := strings.CutPrefix(strings.TrimSpace(text), "unix:"); isSocket {
+		path = strings.TrimPrefix(path, "//")
+		if !strings.HasPrefix(path, "/") {
+			return nil, errors.New("--app must have the absolute path of a socket after unix:, for example unix:/run/app.sock")
+		}
+		return &url.URL{Scheme: "unix", Path: path, OmitHost: true}, nil
+	}
+
+	u, err := serverURL("app", text, "http://localhost:3000, or a socket such as unix:/run/app.sock")
+	if err == nil && strings.Trim(u.Path, "/") != "" {
 		err = errors.New("--app cannot have a path, because the app gets each path as it was sent")
 	}
-	return h, err
+	return u, err
 }
 
 // serverURL parses a flag's URL. The error leaves it out, since it may hold a password.
