@@ -315,7 +315,7 @@ func TestAGRPCChannelIsServedBesideManyUnansweredCalls(t *testing.T) {
 	app := &slowHealth{gate: newGate(t)}
 	rpc := grpc.NewServer()
 	grpc_health_v1.RegisterHealthServer(rpc, app)
-	s := startSite(t, startNode(t), rpc.ServeHTTP, func(c *setup) { c.Attributes["plan"] = "metered" })
+	s := startSite(t, startNode(t), rpc.ServeHTTP, withNodeAt(testenv.Address(t)))
 
 	conn, err := grpc.NewClient(s.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
@@ -337,7 +337,7 @@ func TestAGRPCChannelIsServedBesideManyUnansweredCalls(t *testing.T) {
 	open.Wait()
 	_, err = client.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
 	assert.NoError(t, err, "beside cancelled calls")
-	assert.GreaterOrEqual(t, s.inFlight.Load(), int64(calls), "they are billed, so the proxy awaits their answers")
+	assert.GreaterOrEqual(t, s.inFlight.Load(), int64(calls), "their checks were undecided, so the proxy awaits their answers")
 }
 
 func TestAnAppOnAUnixSocket(t *testing.T) {
@@ -361,7 +361,7 @@ func TestAnAppOnAUnixSocket(t *testing.T) {
 
 func TestAnUpgradedConnectionCanBeHalfClosed(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), nil, rawApp(t, "tcp", "127.0.0.1:0", func(conn net.Conn, from *bufio.Reader) {
+	s := startSite(t, startNode(t), nil, unlimited, rawApp(t, "tcp", "127.0.0.1:0", func(conn net.Conn, from *bufio.Reader) {
 		_, _ = http.ReadRequest(from)
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 		all, _ := io.ReadAll(from)

@@ -14,6 +14,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
@@ -194,6 +195,65 @@ func TestCallersWhoHangUp(t *testing.T) {
 			s.requireCharges(billed)
 		})
 	}
+}
+
+func TestTheAppIsToldOfAHangUpUnlessABillOrSlotDependsOnIt(t *testing.T) {
+	t.Parallel()
+	node := startNode(t)
+
+	for name, c := range map[string]struct {
+		change func(*setup)
+		told   bool
+	}{
+		"no policy":    {unlimited, true},
+		"a rate limit": {onPlan("flood"), true},
+		"no check":     {skipping, true},
+		"a quota":      {onPlan("metered"), false},
+		"a slot":       {onPlan("slotted"), false},
+		"a unit":       {onPlan("weighed"), false},
+		"undecided":    {withNodeAt(testenv.Address(t)), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			calls := make(chan context.Context, 1)
+			left := make(chan struct{}, 1)
+			s := startSite(t, node, func(_ http.ResponseWriter, r *http.Request) {
+				calls <- r.Context()
+				<-r.Context().Done()
+			}, c.change, noteEnds(left))
+
+			caller := s.send("GET /static/slow")
+			call := receive(t, calls)
+			hangUpAndWait(t, caller, left)
+
+			if c.told {
+				receive(t, call.Done())
+				testenv.Within(t, stuckAfter, func() bool { return s.count(abandoned) == 1 })
+				return
+			}
+			assert.Never(t, func() bool { return call.Err() != nil }, 200*time.Millisecond, 10*time.Millisecond)
+		})
+	}
+}
+
+func TestARateLimitIsChargedAnAnnouncedCostAfterAHangUp(t *testing.T) {
+	t.Parallel()
+	work := newGate(t)
+	left := make(chan struct{}, 1)
+	s := startSite(t, startNode(t), func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Trailer", costHeader)
+		flush(w, "one")
+		<-work.opened
+		w.Header().Set(costHeader, "5")
+	}, onPlan("flood"), noteEnds(left))
+
+	c := s.send("GET /stream")
+	expect(t, c.reply().Body, "one")
+	hangUpAndWait(t, c, left)
+	work.open()
+
+	attributes := map[string]string{"plan": "flood", "apiKey": headers.HashAPIKey(s.key)}
+	testenv.Within(t, stuckAfter, func() bool { return s.used(attributes)["flood"] == 5 })
 }
 
 // hangingNode holds corrections until its gate opens, and then fails the first two attempts.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/client"
 )
 
 // flushDelay is how long a part of a response with a declared length may wait for the rest.
@@ -55,6 +56,8 @@ type exchange struct {
 	reverse httputil.ReverseProxy
 	// disconnect ends the call to the app.
 	disconnect context.CancelFunc
+	// outlastsCaller says that the app may finish for a caller who has left, since a bill or a limit depends on it.
+	outlastsCaller atomic.Bool
 
 	outcome outcome
 	// cost holds the lines of the app's Weir-Cost.
@@ -69,11 +72,16 @@ func exchangeIn(ctx context.Context) *exchange {
 
 // forward passes an admitted request to the app. Its slots are held until this returns.
 func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
+	request := client.RequestIn(r.Context()) // nil if the check was skipped
+	x.outlastsCaller.Store(request != nil && request.MustFinish())
+
 	ctx, disconnect := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer disconnect()
 	defer context.AfterFunc(x.proxy.aborted, disconnect)() //nolint:contextcheck // the end of the shutdown's grace
 	defer context.AfterFunc(r.Context(), func() {
-		background.Sleep(ctx, x.proxy.hangUpWait)
+		if x.outlastsCaller.Load() {
+			background.Sleep(ctx, x.proxy.hangUpWait)
+		}
 		disconnect()
 	})()
 
@@ -138,6 +146,9 @@ func (x *exchange) receive(res *http.Response) error {
 
 	_, costFollows := res.Trailer[costHeader]
 	delete(res.Trailer, costHeader)
+	if costFollows && client.RequestIn(x.in.Context()) != nil { // rate limits are charged a cost too
+		x.outlastsCaller.Store(true)
+	}
 	if len(res.Trailer) > 0 {
 		res.Header.Del("Content-Length") // HTTP/1.1 has trailers only after chunks
 	}

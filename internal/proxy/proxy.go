@@ -3,8 +3,8 @@
 //
 // A request is screened (request.go), checked by the middleware, and forwarded (exchange.go).
 // The transport chooses its connection to the app, and sends it again where that is safe (transport.go).
-// The call to the app does not end when the caller hangs up. The app would go on working, so the
-// caller could exceed a concurrency limit, and avoid a cost that is reported afterwards.
+// When the caller hangs up, the call to the app ends only if no bill or slot depends on it. The app may go on
+// working, so the caller could otherwise exceed a concurrency limit, and avoid a cost that is reported afterwards.
 // Refunds and reported costs join the message that ends the request (corrections.go).
 package proxy
 

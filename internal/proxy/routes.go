@@ -56,7 +56,7 @@ func matchEveryReading(patterns []string) (func(*http.Request) bool, error) {
 
 	return func(r *http.Request) bool {
 		path := sentPath(r.URL)
-		if hidesRoute(path) {
+		if startsWithHost(path) {
 			return false
 		}
 
@@ -66,11 +66,9 @@ func matchEveryReading(patterns []string) (func(*http.Request) bool, error) {
 	}, nil
 }
 
-// hidesRoute reports whether an app may route by only a part of a path. A URL parser takes //static/api
-// for a host and /api, and PHP runs api.php for /api.php/site.css.
-func hidesRoute(path string) bool {
-	decoded := strings.ToLower(strings.ReplaceAll(unescape(path), `\`, "/"))
-	return strings.HasPrefix(decoded, "//") || strings.Contains(decoded, ".php/")
+// startsWithHost reports whether an app's URL parser may take a path such as //static/api for a host and /api.
+func startsWithHost(path string) bool {
+	return strings.HasPrefix(strings.ReplaceAll(unescape(path), `\`, "/"), "//")
 }
 
 // routePolicy returns a policy that matches one route, or says why the pattern would match none.

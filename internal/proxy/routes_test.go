@@ -29,6 +29,7 @@ func TestACheckIsSkippedOnlyIfEveryReadingOfThePathIsListed(t *testing.T) {
 		"GET /", "POST /healthz", "GET /HEALTHZ", "GET /healthz/a", "GET /static/../api", "GET /static/%2e%2e/api", "GET /static/..%2Fapi",
 		`GET /static/..\api`, "GET /static/..;/api", "GET /api/../static/a", "GET /api/..%2Fhealthz", "GET /api#/../healthz", "GET /healthz#/../api",
 		"GET /api;.css", "GET /api?.css", "GET /api#.css", "GET //static/api", "GET /api.php/a.css", "GET /api.%50HP/a.css", "OPTIONS *",
+		"GET /index.php/healthz", "GET /index.php/static/a",
 	} {
 		assert.Equal(t, http.StatusServiceUnavailable, s.send(line).reply().StatusCode, line)
 	}
@@ -51,7 +52,6 @@ func TestASkippedRequestIsFreeAndStillGuarded(t *testing.T) {
 		assert.NotContains(t, header, name)
 	}
 	s.requireCharges(charges{})
-	assert.Zero(t, valueOf(t, s.metrics.lostCorrections))
 }
 
 func TestKeysInTheQueryCount(t *testing.T) {

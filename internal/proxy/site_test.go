@@ -36,6 +36,8 @@ policies:
   - { <<: *common, id: slots, algorithm: concurrency, limit: 2, lease: 1h }
   - { id: flood, match: { plan: flood }, key: apiKey, limit: 30/day, onStoreFailure: closed }
   - { id: metered, match: { plan: metered }, key: apiKey, algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed }
+  - { id: slotted, match: { plan: slotted }, key: apiKey, algorithm: concurrency, limit: 2, lease: 1h, onStoreFailure: closed }
+  - { id: weighed, match: { plan: weighed }, key: apiKey, unit: tokens, limit: 30/day, onStoreFailure: closed }
   - { id: user, match: { plan: pro }, key: user, limit: 30/day, onStoreFailure: closed }`
 
 // stuckAfter is a wait that only a broken proxy reaches.
@@ -119,6 +121,10 @@ func startSite(t *testing.T, node *harness.Server, app http.HandlerFunc, changes
 
 func withNodeAt(address string) func(*setup) {
 	return func(c *setup) { c.Node = middleware.Dial(address) }
+}
+
+func onPlan(plan string) func(*setup) {
+	return func(c *setup) { c.Attributes["plan"] = plan }
 }
 
 func answer(status int, header ...string) http.HandlerFunc {
