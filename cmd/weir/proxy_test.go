@@ -70,6 +70,9 @@ func TestProxyRefusesMistakes(t *testing.T) {
 		app + "--node=http://a,https://b":                              "--node: node URL 1: must start with https:// when another does",
 		app + "--key-header=X-Api-Key:":                                "--key-header",
 		app + "--attribute-header=user=X-User":                         "--attribute-header needs --trusted-proxies",
+		"--app=unix:app.sock":                                          "--app must have the absolute path of a socket",
+		app + "--key-query=?api_key=":                                  "--key-query must be the name of one parameter",
+		app + "--skip-check=healthz":                                   `--skip-check: "healthz" is no route`,
 		app + "--attribute==a":                                         "--attribute needs a name",
 		app + "--fail-closed=login":                                    `--fail-closed: "login" is no route`,
 		app + "--fail-closed=/users/:id":                               `--fail-closed: route "/users/:id" has pattern syntax`,
@@ -100,7 +103,7 @@ func sidecarArgs(t *testing.T, local ...string) []string {
 	t.Helper()
 	section := guide.Read(t, "../../docs/guides/deploy-on-kubernetes.md").Section(t, "Run weir proxy as a sidecar")
 	var pod struct {
-		Sidecars []struct{ Args []string } `yaml:"initContainers"`
+		Sidecars []struct{ Args []string } `yaml:"containers"`
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(section.Replace(local...).Blocks(t, "yaml")[0]), &pod))
 	return pod.Sidecars[0].Args
@@ -141,7 +144,8 @@ func TestProxyReloadsItsCredentials(t *testing.T) {
 
 	listen := testenv.Address(t)
 	admin := testenv.Address(t)
-	args := sidecarArgs(t, ":8000", listen, ":8001", admin, "http://localhost:3000", app.URL, "weir-node.weir.svc:8081", node.Addr, "/etc/weir", dir)
+	args := sidecarArgs(t, ":8000", listen, ":8001", admin, "http://localhost:3000", app.URL, "weir-node.weir.svc:8081", node.Addr, "/etc/weir", dir,
+		"--shutdown-delay=5s", "--shutdown-delay=0s")
 	proxy, err := testenv.Group(t).Start(harness.Program{Name: "proxy", Args: append([]string{filepath.Join(bin, "weir")}, args...), Env: []string{
 		"WEIR_TLS_CERT=" + in("site.pem"), "WEIR_TLS_KEY=" + in("site.pem"), "OTEL_TRACES_EXPORTER=console", "OTEL_TRACES_SAMPLER=parentbased_always_off",
 	}})

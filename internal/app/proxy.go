@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/base/trace/export"
 	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/internal/proxy"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/middleware"
@@ -163,7 +164,7 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 		return nil
 	})
 
-	server := proxy.NewServer(traces.Proxy(p.proxy))
+	server := proxy.NewServer(closeConnectionsAfter(signal, traces.Proxy(p.proxy)))
 	group.Go(func() error {
 		if err := proxy.Serve(server, callers, p.registry); !errors.Is(err, http.ErrServerClosed) {
 			return err
@@ -182,4 +183,16 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 
 	finish()
 	return group.Wait()
+}
+
+// closeConnectionsAfter ends each connection with its next response once signal has ended, so that callers move to
+// other proxies during the shutdown delay. Closing an idle connection later would race with its next request.
+func closeConnectionsAfter(signal context.Context, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mayUpgrade := r.Header.Get("Upgrade") != "" && !httpfields.OffersH2C(r.Header)
+		if signal.Err() != nil && !mayUpgrade {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
