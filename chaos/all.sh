@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 95 minutes.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 100 minutes.
 cd "$(dirname "$0")/.." || exit
 . chaos/verdict.sh
-for script in scenarios traffic-shift zone-shift new-region redis-outage redis-deadline flood proxy node-loss quota; do
+for script in scenarios traffic-shift zone-shift new-region redis-outage redis-deadline flood proxy app-servers node-loss quota; do
 	bench/page.sh chaos/$script.sh || broken_bounds+=("- Broken: see the output of $script.sh.")
 done
 bench/page.sh chaos/flood.sh -one-address || broken_bounds+=("- Broken: see the output of flood.sh -one-address.")
