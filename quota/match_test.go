@@ -84,14 +84,14 @@ func TestAQuotaLeavesEverySpellingToTheQuotaThatMatchesIt(t *testing.T) {
 	routes := []string{"GET /search", "HEAD /search", "GET /Search", "HEAD /Search", "POST /search"}
 	// want has each route's policies: m has the pattern under match, and e under except.
 	for _, c := range []struct{ fields, pattern, want string }{
-		{quotaFields, "GET /search", "m m m m e"},
-		{quotaFields, "HEAD /search", "e m e m e"},
-		{quotaFields, "GET *", "m m m m e"},
-		{quotaFields, "*/search", "m m m m m"},
-		{quotaFields + "ignoreRouteCase: true,", "GET /search", "m m m m e"},
-		{quotaFields + "ignoreRouteCase: false,", "GET /search", "m m e e e"},
-		{"", "GET /search", "m em em em e"},
-		{"ignoreRouteCase: true,", "GET /search", "m em m em e"},
+		{quotaFields, "GET /search", "m,m,m,m,e"},
+		{quotaFields, "HEAD /search", "e,m,e,m,e"},
+		{quotaFields, "GET *", "m,m,m,m,e"},
+		{quotaFields, "*/search", "m,m,m,m,m"},
+		{quotaFields + "ignoreRouteCase: true,", "GET /search", "m,m,m,m,e"},
+		{quotaFields + "ignoreRouteCase: false,", "GET /search", "m,m,e,e,e"},
+		{"", "GET /search", "m,em,em,em,e"},
+		{"ignoreRouteCase: true,", "GET /search", "m,em,m,em,e"},
 	} {
 		t.Run(c.fields+c.pattern, func(t *testing.T) {
 			x := index(t, fmt.Sprintf(`
@@ -104,7 +104,7 @@ func TestAQuotaLeavesEverySpellingToTheQuotaThatMatchesIt(t *testing.T) {
 					got[i] += l.Policy.ID
 				}
 			}
-			assert.Equal(t, c.want, strings.Join(got, " "))
+			assert.Equal(t, c.want, strings.Join(got, ","))
 		})
 	}
 

@@ -149,7 +149,7 @@ func TestServePrintsItsFirstAdminTokenOnATerminal(t *testing.T) {
 	s.Args = append(s.Args, "--coordinator-listen", coordinator, "--supply-token-file", "job:viewer:"+fileWith(t, viewer))
 	window := s.openTerminal()
 	defer window.Close()
-	s.Stdout = s.Stdin.(*os.File)
+	s.Stdout, _ = s.Stdin.(*os.File) // openTerminal has set it
 	s.start()
 	require.NotContains(t, s.log(), "admin token")
 

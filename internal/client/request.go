@@ -36,7 +36,7 @@ type Request struct {
 	Response *weirv1.CheckResponse
 
 	client *Client
-	ctx    context.Context //nolint:containedctx // renewals and the release outlive the call that starts them
+	ctx    context.Context //nolint:containedctx // End sends it with the release
 	// freed is closed when the release has ended. It is nil unless the request was given slots.
 	freed chan struct{}
 
@@ -63,7 +63,7 @@ func (c *Client) Track(ctx context.Context, check *weirv1.CheckRequest, res *wei
 	r.slots = held
 	r.freed = make(chan struct{})
 	if node, ok := c.node.(nodeapi.Renewer); ok {
-		r.renewal = time.AfterFunc(r.renewalInterval(), func() { background.Run(func() { r.renew(node) }) })
+		r.renewal = time.AfterFunc(r.renewalInterval(), func() { background.Run(func() { r.renew(ctx, node) }) })
 	}
 	return r
 }
@@ -148,7 +148,7 @@ func (r *Request) renewalInterval() time.Duration {
 }
 
 // renew extends the slots, and plans the next renewal.
-func (r *Request) renew(node nodeapi.Renewer) {
+func (r *Request) renew(ctx context.Context, node nodeapi.Renewer) {
 	c := r.client
 	c.renewals <- struct{}{}
 	defer func() { <-c.renewals }()
@@ -157,8 +157,8 @@ func (r *Request) renew(node nodeapi.Renewer) {
 	}
 
 	next := time.Now().Add(r.renewalInterval())
-	defer r.afterRenewal(next)
-	ctx, cancel := context.WithTimeout(r.ctx, min(c.timeout, r.renewalInterval()))
+	defer r.afterRenewal(ctx, next)
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, r.renewalInterval()))
 	defer cancel()
 
 	res, err := node.Renew(ctx, &weirv1.RenewRequest{Attributes: r.Check.GetAttributes(), Holder: r.Check.GetHolder()})
@@ -173,7 +173,7 @@ func (r *Request) holds() bool {
 	return r.slots == held
 }
 
-func (r *Request) afterRenewal(next time.Time) {
+func (r *Request) afterRenewal(ctx context.Context, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -184,5 +184,5 @@ func (r *Request) afterRenewal(next time.Time) {
 
 	// The request has ended meanwhile. If its release came first, the renewal has taken the slots again.
 	release := &weirv1.FinishedCheck{Attributes: r.Check.GetAttributes(), Holder: r.Check.GetHolder()}
-	r.client.finishes.Add(r.ctx, finishes.Item{Check: release})
+	r.client.finishes.Add(ctx, finishes.Item{Check: release})
 }

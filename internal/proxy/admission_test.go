@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -117,7 +118,7 @@ func TestHeaderLinesAreBounded(t *testing.T) {
 
 				used := d.dialFrom(1)
 				for range 2 {
-					assert.Equal(t, fmt.Sprint(secured), used.write(start+headerLines(150)+"\r\n").reply().text())
+					assert.Equal(t, strconv.FormatBool(secured), used.write(start+headerLines(150)+"\r\n").reply().text())
 				}
 				assert.Equal(t, c.status, used.write(c.request).reply().StatusCode, "on a used connection")
 			})
@@ -145,7 +146,7 @@ func TestHeaderLinesAreBounded(t *testing.T) {
 			assert.Equal(t, http.StatusRequestHeaderFieldsTooLarge, status)
 			for _, values := range [][]string{make([]string, 150), {strings.Repeat("x", 60_000)}} {
 				_, text := send(values...)
-				assert.Equal(t, fmt.Sprint(secured), text)
+				assert.Equal(t, strconv.FormatBool(secured), text)
 			}
 		})
 

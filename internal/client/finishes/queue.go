@@ -116,7 +116,7 @@ func (q *Queue) addLocked(ctx context.Context, e *entry) {
 		q.giveUpLocked(ctx, e, errFull)
 		return
 	}
-	l.add(e)
+	l.add(e) //nolint:contextcheck // a batch belongs to no single request
 }
 
 func (q *Queue) laneOf(e *entry) *lane {

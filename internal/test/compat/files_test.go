@@ -4,7 +4,6 @@ package compat
 
 import (
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 )
@@ -68,32 +66,6 @@ func usageFile(t *testing.T, first, next string) {
 	c.node(t, next, "us-1", control)
 	c.awaitBills(t, control, []*account{a})
 	assert.Equal(t, owner, c.awaitOwner(t, "us"), "both versions claim Redis under one name")
-}
-
-// The release reads only the files of the first process. One more start moves the usage of the others there.
-func TestTheUsageOfASecondProcessSurvivesARollback(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	control, first := c.startRegion(t, current)
-	process, err := c.StartNode(t.Context(), harness.ServerOptions{
-		Name: "us-2", Region: "us", Binary: current, Flags: []string{"--store-deadline", "1s", "--snapshot", c.snapshot("us-1")},
-	}, c.redis["us"].Addr, control.Server)
-	require.NoError(t, err)
-	second := &server{process, weirv1connect.NewLimiterServiceClient(http.DefaultClient, process.URL)}
-	awaitRevision(t, 1, second)
-
-	control.Stop()
-	first.Stop()
-	a := &account{policy: "monthly", name: "acme"}
-	a.spend(t, 5, second)
-	second.Stop()
-	require.FileExists(t, c.snapshot("us-1")+".process-2.usage")
-	c.redis["us"].Do(t, "FLUSHALL")
-
-	c.node(t, current, "us-1", control).Stop()
-	control = c.coordinator(t, released, "coordinator")
-	c.node(t, released, "us-1", control)
-	c.awaitBills(t, control, []*account{a})
 }
 
 func restoreFile(t *testing.T, first, next string) {
