@@ -2,8 +2,6 @@ package middleware
 
 import (
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/weirhq/weir/internal/model/httpfields"
 )
@@ -20,7 +18,7 @@ func isHTTP2Preface(r *http.Request) bool {
 // act on something that was not counted.
 func (c *Config) withoutUncounted(r *http.Request) *http.Request {
 	var dropped []string
-	if slices.ContainsFunc(r.Header["Upgrade"], offersH2C) { // the request is then served in HTTP/1.1
+	if httpfields.OffersH2C(r.Header) { // the request is then served in HTTP/1.1
 		dropped = append(dropped, "Upgrade")
 	}
 	if len(c.Proxies) > 0 || c.TrustUnixSocket {
@@ -41,5 +39,3 @@ func (c *Config) withoutUncounted(r *http.Request) *http.Request {
 	}
 	return r
 }
-
-func offersH2C(upgrade string) bool { return strings.Contains(strings.ToLower(upgrade), "h2c") }
