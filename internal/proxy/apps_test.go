@@ -267,6 +267,46 @@ func TestAnAppThatRefusesAnUploadAndClosesIsHeard(t *testing.T) {
 	}
 }
 
+// lateBody delays each read after its end until the response has begun, as a busy machine may.
+type lateBody struct {
+	io.ReadCloser
+	ended    bool
+	answered *gate
+}
+
+func (b *lateBody) Read(p []byte) (int, error) {
+	if b.ended {
+		<-b.answered.opened
+	}
+	n, err := b.ReadCloser.Read(p)
+	b.ended = err != nil
+	return n, err
+}
+
+func TestAFastAnswerToAnUploadIsNotCutOff(t *testing.T) {
+	t.Parallel()
+	answered := newGate(t)
+	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		flush(w, "one")
+		<-answered.opened
+		time.Sleep(50 * time.Millisecond) // a failed read would close this connection
+		flush(w, "two")
+	}, func(c *setup) {
+		c.adjust = func(p *Proxy, server *http.Server) {
+			server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				r = r.WithContext(r.Context())
+				r.Body = &lateBody{ReadCloser: r.Body, answered: answered}
+				p.ServeHTTP(w, r)
+			})
+		}
+	})
+
+	got := s.dial().write(s.head("POST /", "Content-Length: 4") + "data").reply()
+	answered.open()
+	assert.Equal(t, "onetwo", got.text())
+}
+
 func TestOnlyCallsThatNeedItUseHTTP2(t *testing.T) {
 	t.Parallel()
 	node := startNode(t)

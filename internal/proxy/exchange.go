@@ -215,6 +215,11 @@ type upload struct {
 }
 
 func (u *upload) Read(p []byte) (int, error) {
+	// The transport reads once more after the end. If the answer has begun by then, the server has
+	// closed the body, and its error would cut that answer off.
+	if u.complete.Load() {
+		return 0, io.EOF
+	}
 	if u.invite != nil {
 		u.invite()
 	}
