@@ -7,11 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -48,11 +47,11 @@ func (t *tokenProbe) ready() error {
 func (t *tokenProbe) run(ctx context.Context) {
 	for {
 		err := t.ask(ctx)
-		switch code := connect.CodeOf(err); {
+		switch {
 		case err == nil:
 			t.notReady.Store(nil)
 			return
-		case code == connect.CodeUnauthenticated, code == connect.CodePermissionDenied:
+		case nodes.TokenRefused(err):
 			cause := fmt.Errorf("a node refuses the token; set --token-file or WEIR_TOKEN to a token with role caller: %w", err)
 			t.notReady.Store(&cause)
 			t.log.ErrorTo(ctx, nil, "nothing is counted, and /readyz fails", cause)

@@ -27,11 +27,16 @@ func Invalid(err error) bool {
 	return connect.CodeOf(err) == connect.CodeInvalidArgument || errors.Is(err, quota.ErrInvalid)
 }
 
+// TokenRefused reports that the node found the token missing, wrong or of another role.
+func TokenRefused(err error) bool {
+	code := connect.CodeOf(err)
+	return code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied
+}
+
 // Uncharged reports that a check which failed has certainly taken nothing.
 func Uncharged(err error) bool {
 	code := connect.CodeOf(err)
-	denied := code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied
-	return unsent(err) || Invalid(err) || denied || (connect.IsWireError(err) && refusesUncharged(code))
+	return unsent(err) || Invalid(err) || TokenRefused(err) || (connect.IsWireError(err) && refusesUncharged(code))
 }
 
 // refusesUncharged reports a code that a node sends before it charges.
