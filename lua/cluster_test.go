@@ -2,6 +2,7 @@ package lua_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"runtime"
@@ -15,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/model/report"
+	storetake "github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -45,7 +47,7 @@ func load(t *testing.T, s *lua.Store, entries ...quota.Entry) (stop func() (take
 	for range 16 {
 		wg.Go(func() {
 			for !done.Load() {
-				if _, err := s.Take(t.Context(), entries); err == nil {
+				if takeAll(t, s, entries) == nil {
 					good.Add(1)
 				} else {
 					bad.Add(1)
@@ -58,6 +60,22 @@ func load(t *testing.T, s *lua.Store, entries ...quota.Entry) (stop func() (take
 		wg.Wait()
 		return float64(good.Load()), float64(bad.Load())
 	}
+}
+
+// takeAll takes the entries one by one while their slot moves, as the limiter does.
+func takeAll(t *testing.T, s *lua.Store, entries []quota.Entry) error {
+	t.Helper()
+	_, err := s.Take(t.Context(), entries)
+	if !errors.Is(err, storetake.ErrMigrating) {
+		return err
+	}
+
+	for i := range entries {
+		if _, err := s.Take(t.Context(), entries[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func TestCluster(t *testing.T) {
