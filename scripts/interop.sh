@@ -19,6 +19,7 @@ suite_compose() {
 suite_gateways() {
 	need curl curl
 	need haproxy haproxy
+	need redis-server redis-server
 	use envoy traefik nginx caddy oauth2-proxy
 	# The compiler must not compete with real deadlines. The tests find this build up to date.
 	local reference

@@ -84,7 +84,7 @@ func TestProxyIsNotReadyUntilItsTokenIsAccepted(t *testing.T) {
 	const reader = "viewer-0123456789abcdefghij"
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	replaceFile(t, tokens, "proxy caller "+token+"\ndashboard viewer "+reader)
-	node := guide.StartNode(t, guide.Build(t, "cmd/weir"), keyPolicy, "--auth", "required", "--secret", harness.Secret, "--static-tokens", tokens)
+	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), keyPolicy, "--auth", "required", "--secret", harness.Secret, "--static-tokens", tokens)
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 
@@ -127,7 +127,7 @@ func TestProxyIsNotReadyUntilItsTokenIsAccepted(t *testing.T) {
 func TestProxyBeforeAnAppOnASocket(t *testing.T) {
 	t.Parallel()
 	const key = "key-that-no-log-shows"
-	node := guide.StartNode(t, guide.Build(t, "cmd/weir"), keyPolicy)
+	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), keyPolicy)
 	socket := filepath.Join(t.TempDir(), "s")
 	p := runProxy(t, "--app", "unix:"+socket, "--node", node.URL, "--key-query", "api_key", "--skip-check", "GET /healthz,/static/*")
 

@@ -23,6 +23,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/middleware"
 )
@@ -53,7 +54,7 @@ var (
 
 func startNode(t *testing.T) *harness.Server {
 	t.Helper()
-	return guide.StartNode(t, guide.Build(t, "cmd/weir"), policies)
+	return guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), policies)
 }
 
 // site is an app behind a proxy, and one customer.

@@ -16,7 +16,7 @@ import (
 // compareWithProxy runs the bare site with the guide's weir proxy as its upstream.
 func (st *stage) compareWithProxy(t *testing.T, bin string, whileUp, whileDown []step) {
 	// The proxy trusts the gateway's address, which is also the client's here.
-	node := guide.StartNode(t, bin, strings.ReplaceAll(policies, "[apiKey, ip]", "[apiKey]"))
+	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, bin, strings.ReplaceAll(policies, "[apiKey, ip]", "[apiKey]"))
 	section := guide.Read(t, "../../../docs/guides/reverse-proxies.md").Section(t, "Change the upstream").
 		Replace("127.0.0.1:8000", st.address(proxyPort), "app:3000", st.backends.addresses["app:3000"], "weir:8081", node.Addr)
 	command := strings.Fields(section.Blocks(t, "sh")[0] + " --admin-listen " + st.address(proxyAdminPort))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
@@ -42,7 +43,7 @@ func compareSite(t *testing.T, bin string, s site) {
 	whileDown := st.record(t, s.ordinarySteps("Weir is down", unchecked))
 
 	t.Run("gateway", func(t *testing.T) {
-		node := guide.StartNode(t, bin, policies)
+		node := guide.StartNodeOn(t, testenv.Redis(t).Addr, bin, policies)
 		st.start(t, true, map[string]string{"weir:8081": node.Addr, "weir:9081": node.GRPC})
 		st.compare(t, whileUp, s.gatewayRules())
 

@@ -36,7 +36,14 @@ func Node(tb testing.TB, bin, policies string, flags ...string) string {
 // StartNode is Node for tests that need the gRPC port or the process.
 func StartNode(tb testing.TB, bin, policies string, flags ...string) *harness.Server {
 	tb.Helper()
-	file, redis := filepath.Join(tb.TempDir(), "policies.yaml"), miniredis.RunT(tb).Addr()
+	return StartNodeOn(tb, miniredis.RunT(tb).Addr(), bin, policies, flags...)
+}
+
+// StartNodeOn is StartNode on a given Redis. Tests of weir proxy need a real one: on a busy machine, miniredis
+// takes longer than the 400 ms that the proxy gives a node.
+func StartNodeOn(tb testing.TB, redis, bin, policies string, flags ...string) *harness.Server {
+	tb.Helper()
+	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	require.NoError(tb, os.WriteFile(file, []byte(policies), 0o600))
 	cluster := harness.Cluster{Group: testenv.Group(tb), Binary: filepath.Join(bin, "weir"), TLS: slices.Contains(flags, "--tls-cert")}
 	flags = append([]string{"--policies", file, "--store-deadline", "5s"}, flags...)
