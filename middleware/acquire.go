@@ -12,8 +12,8 @@ import (
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/acquire"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client"
-	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 	"github.com/weirhq/weir/quota"
 )
 

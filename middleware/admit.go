@@ -13,10 +13,10 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/client"
-	"github.com/weirhq/weir/internal/client/backlog"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/stage"
+	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/backlog"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // admission is the outcome of one request's check.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 var errNoCheck = errors.New("the context holds no check; set Config.Corrections and pass the request's context")

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // DialConfig says how to reach the nodes of one region, or the coordinators. Only URLs is required.

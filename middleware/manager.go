@@ -11,8 +11,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // A coordinator may be in another region, and waits for nodes in all of them.

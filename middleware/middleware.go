@@ -4,7 +4,7 @@
 // Put a store of idempotency keys before it, so that a replay costs the client nothing.
 //
 // This package is the part that knows HTTP and gRPC. A request passes admit.go, which describes it as a check,
-// and then http.go or grpc.go, which run the handler. Package internal/client takes it from its check to its end.
+// and then http.go or grpc.go, which run the handler. Package internal/rpc/client takes it from its check to its end.
 package middleware
 
 import (
@@ -19,10 +19,10 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/client"
-	"github.com/weirhq/weir/internal/client/backlog"
-	"github.com/weirhq/weir/internal/client/finishes"
-	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/backlog"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // Node decides checks. Dial, DialNodes, DialStream and embedded.New return one.

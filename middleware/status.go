@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 const wrapTheRouter = "wrap the whole router in Limiter.HTTP"

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/gen/appv1"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 var (

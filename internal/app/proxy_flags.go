@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/weirhq/weir/internal/client"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/proxy"
+	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 	"github.com/weirhq/weir/quota"
 )
 

@@ -10,7 +10,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 	"github.com/weirhq/weir/middleware"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/client"
 	"github.com/weirhq/weir/internal/model/httpfields"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 // costHeader is the header or trailer in which the app reports what a request has cost.

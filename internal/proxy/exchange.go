@@ -16,7 +16,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 // flushDelay is how long a part of a response with a declared length may wait for the rest.

@@ -40,7 +40,7 @@ var layers = [][]string{
 	{"regional/internal/fallback", "regional/internal/line", "regional/internal/stores"},
 	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional/internal/adjust"},
-	{"internal/client"},
+	{"internal/rpc/client"},
 	{"regional", "gateway", "middleware"},
 	{"internal/rpc/wire"},
 	{"internal/rpc", "internal/rpc/peer", "internal/rpc/serve", "internal/gossip"},
@@ -70,7 +70,7 @@ var owners = map[string]*regexp.Regexp{
 	"github.com/redis/go-redis/":       regexp.MustCompile(`^(lua|internal/redisclient|clients/bench/goapp)$`),
 	"github.com/hashicorp/memberlist":  regexp.MustCompile(`^internal/gossip$`),
 	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/(app|base/pgconfig|control|control/pgtx|test/harness)$`),
-	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|client|console|doctor|gen)|middleware|gen)`),
+	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|console|doctor|gen)|middleware|gen)`),
 	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app/dev|tools/sizing|test/harness|test/testenv)`),
 }
 

@@ -36,7 +36,8 @@ func TokenRefused(err error) bool {
 // Uncharged reports that a check which failed has certainly taken nothing.
 func Uncharged(err error) bool {
 	code := connect.CodeOf(err)
-	return unsent(err) || Invalid(err) || TokenRefused(err) || (connect.IsWireError(err) && refusesUncharged(code))
+	denied := code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied
+	return unsent(err) || Invalid(err) || denied || (connect.IsWireError(err) && refusesUncharged(code))
 }
 
 // refusesUncharged reports a code that a node sends before it charges.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/client/finishes"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // correctionWait is how long Correct waits. It allows for a second attempt, on another node.

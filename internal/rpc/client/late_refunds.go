@@ -7,7 +7,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // LateStatusWait is how long a router may take to answer after the request's context has ended.

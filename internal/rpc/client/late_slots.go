@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client/backlog"
-	"github.com/weirhq/weir/internal/client/nodes"
+	"github.com/weirhq/weir/internal/rpc/client/backlog"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // MayOutlastResponse says that the request's slots cannot be freed before its last byte. Call the result when its handler returns.

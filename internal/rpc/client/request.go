@@ -9,8 +9,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client/finishes"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
 	"github.com/weirhq/weir/quota"
 )
 

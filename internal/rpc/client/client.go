@@ -18,10 +18,10 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/client/backlog"
-	"github.com/weirhq/weir/internal/client/finishes"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/finish"
+	"github.com/weirhq/weir/internal/rpc/client/backlog"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 // DefaultTimeout is how long an incoming request waits for the answer to its check.

@@ -12,9 +12,9 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/finish"
 	"github.com/weirhq/weir/internal/rpc/callinfo"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 	"github.com/weirhq/weir/quota"
 )
 

@@ -19,8 +19,8 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/client/nodes"
 	"github.com/weirhq/weir/internal/model/finish"
+	"github.com/weirhq/weir/internal/rpc/client/nodes"
 )
 
 const (
