@@ -1,13 +1,15 @@
 package usage
 
 import (
-	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/policystore"
@@ -22,10 +24,30 @@ import (
 type nameCache struct {
 	revision int64
 	built    time.Time
-	current  map[string]subject.Credentials // by meter
+	current  map[string]meterSecrets // by meter
 	// past adds the meters whose quotas were deleted.
-	past    cached[map[string]subject.Credentials]
+	past cached[map[string]meterSecrets]
+
+	mu      sync.Mutex
 	inClear map[string]*cached[clearNames] // by meter
+}
+
+func (c *nameCache) inClearOf(meter string) *cached[clearNames] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.inClear[meter] == nil {
+		c.inClear[meter] = &cached[clearNames]{}
+	}
+	return c.inClear[meter]
+}
+
+// meterSecrets is what the quotas of a meter say about the credentials in its key.
+type meterSecrets struct {
+	key         []string
+	credentials subject.Credentials
+	// listed holds the attributes that a quota lists under secret.
+	listed  []string
+	deleted bool
 }
 
 // clearNames leads from a shown name to the names that rows store in its place.
@@ -63,40 +85,89 @@ func (l *Ledger) nameCache(ctx context.Context) (*nameCache, error) {
 		return c, nil
 	}
 
-	c := &nameCache{revision: set.Revision, built: time.Now(), current: map[string]subject.Credentials{}, inClear: map[string]*cached[clearNames]{}}
-	addCredentials(c.current, set.Policies)
-	for meter := range c.current {
-		c.inClear[meter] = &cached[clearNames]{}
-	}
+	c := &nameCache{revision: set.Revision, built: time.Now(), current: secretsByMeter(set.Policies), inClear: map[string]*cached[clearNames]{}}
 	l.index.names.Store(c)
 	return c, nil
 }
 
-// addCredentials adds those of the meters that are not known yet.
-func addCredentials(known map[string]subject.Credentials, policies []quota.Policy) {
-	for meter, p := range meters(quota.Set{Policies: policies}) {
-		if _, found := known[meter]; !found {
-			known[meter] = subject.CredentialsOf(p)
+func secretsByMeter(policies []quota.Policy) map[string]meterSecrets {
+	found := map[string]meterSecrets{}
+	for i := range policies {
+		if p := &policies[i]; p.Algorithm == quota.Quota {
+			meter := p.MeterName()
+			found[meter] = meterSecrets{key: p.Key, credentials: subject.CredentialsOf(p), listed: append(found[meter].listed, p.Secret...)}
 		}
 	}
+	return found
 }
 
-// credentialsOf returns those of a meter's last quota.
-func (c *nameCache) credentialsOf(ctx context.Context, store *policystore.Store, meter string) (subject.Credentials, error) {
-	if credentials, found := c.current[meter]; found {
-		return credentials, nil
+// secretsOf returns those of a meter's last quotas.
+func (c *nameCache) secretsOf(ctx context.Context, store *policystore.Store, meter string) (meterSecrets, error) {
+	if s, found := c.current[meter]; found {
+		return s, nil
 	}
 
-	past, err := c.past.get(ctx, func(ctx context.Context) (map[string]subject.Credentials, error) {
-		known := map[string]subject.Credentials{}
-		return known, store.PastQuotas(ctx, func(_ policystore.Revision, quotas []quota.Policy) { addCredentials(known, quotas) })
+	past, err := c.past.get(ctx, func(ctx context.Context) (map[string]meterSecrets, error) {
+		known := map[string]meterSecrets{}
+		return known, store.PastQuotas(ctx, func(_ policystore.Revision, quotas []quota.Policy) {
+			for name, s := range secretsByMeter(quotas) {
+				if _, found := known[name]; !found {
+					s.deleted = true
+					known[name] = s
+				}
+			}
+		})
 	})
 	return past[meter], err
 }
 
-// hide replaces the credentials in the names of accounts.
-func (l *Ledger) hide(ctx context.Context, accounts ...*quota.Account) error {
-	if len(accounts) == 0 {
+// hidesUnasked reports whether a stored name has a credential in clear that no quota lists under secret.
+func (s meterSecrets) hidesUnasked(stored []string) bool {
+	for i, shown := range s.credentials.Hide(stored) {
+		if shown != stored[i] && !slices.Contains(s.listed, s.key[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// renameWarning asks for the choice that ends hidesUnasked.
+func (s meterSecrets) renameWarning(meter string) string {
+	var unlisted, all []string
+	for i, name := range s.key {
+		switch {
+		case slices.Contains(s.listed, name):
+			all = append(all, name)
+		case s.credentials[i]:
+			all = append(all, name)
+			unlisted = append(unlisted, name)
+		}
+	}
+
+	warning := fmt.Sprintf("meter %s has rows that were stored with %s in clear and now show a digest, so they could be invoiced twice. "+
+		"If your billing system knows customers by that value, give each quota of the meter `secret: []`. "+
+		"To accept digests, give each `secret: [%s]`; those rows then arrive once more, under their new names",
+		meter, strings.Join(unlisted, ", "), strings.Join(all, ", "))
+	if s.deleted {
+		warning += ". The meter has no quota now, so apply its last one with your choice and a match that no request meets, then delete it again"
+	}
+	return warning
+}
+
+// renames holds the warnings of an export about renamed entries, by meter.
+type renames map[string]string
+
+func (r renames) add(e Entry) {
+	if meter := e.Account.Meter; e.renamedBy != nil && r[meter] == "" {
+		r[meter] = e.renamedBy.renameWarning(meter)
+	}
+}
+
+func (r renames) warnings() []string { return slices.Sorted(maps.Values(r)) }
+
+// hide replaces the credentials in the names of entries.
+func (l *Ledger) hide(ctx context.Context, entries ...*Entry) error {
+	if len(entries) == 0 {
 		return nil
 	}
 	c, err := l.nameCache(ctx)
@@ -104,46 +175,44 @@ func (l *Ledger) hide(ctx context.Context, accounts ...*quota.Account) error {
 		return err
 	}
 
-	for _, a := range accounts {
-		credentials, err := c.credentialsOf(ctx, l.policies, a.Meter)
+	for _, e := range entries {
+		s, err := c.secretsOf(ctx, l.policies, e.Account.Meter)
 		if err != nil {
 			return err
 		}
-		a.Customer = credentials.Hide(a.Customer)
+		if s.hidesUnasked(e.Account.Customer) {
+			e.renamedBy = new(s)
+		}
+		e.Account.Customer = s.credentials.Hide(e.Account.Customer)
 	}
 	return nil
 }
 
 // shownName returns a stored name without its credentials.
 func (l *Ledger) shownName(ctx context.Context, meter string, stored []string) ([]string, error) {
-	a := quota.Account{Meter: meter, Customer: stored}
-	if err := l.hide(ctx, &a); err != nil {
+	e := Entry{Account: quota.Account{Meter: meter, Customer: stored}}
+	if err := l.hide(ctx, &e); err != nil {
 		return nil, err
 	}
-	return a.Customer, nil
+	return e.Account.Customer, nil
 }
 
 // loadShown is Store.Load without credentials. Its entries must not be saved.
 func (l *Ledger) loadShown(ctx context.Context, keys []string) (map[string]Entry, error) {
-	entries, err := l.store.Load(ctx, keys)
+	stored, err := l.store.Load(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
 
-	accounts := make([]*quota.Account, 0, len(entries))
-	for _, e := range entries {
-		accounts = append(accounts, &e.Account)
-	}
-	if err := l.hide(ctx, accounts...); err != nil {
+	entries := slices.Collect(maps.Values(stored))
+	if err := l.HideCredentials(ctx, entries); err != nil {
 		return nil, err
 	}
 
-	for _, a := range accounts {
-		e := entries[a.Key]
-		e.Account = *a
-		entries[a.Key] = e
+	for _, e := range entries {
+		stored[e.Account.Key] = e
 	}
-	return entries, nil
+	return stored, nil
 }
 
 // find is Store.Find without credentials. The query may name a customer by a credential or its digest.
@@ -174,11 +243,11 @@ func (l *Ledger) find(ctx context.Context, q Query) (entries []Entry, _ error) {
 
 // HideCredentials prepares entries that were read from the Store for display. It is for Weir's own use.
 func (l *Ledger) HideCredentials(ctx context.Context, entries []Entry) error {
-	accounts := make([]*quota.Account, len(entries))
+	pointers := make([]*Entry, len(entries))
 	for i := range entries {
-		accounts[i] = &entries[i].Account
+		pointers[i] = &entries[i]
 	}
-	return l.hide(ctx, accounts...)
+	return l.hide(ctx, pointers...)
 }
 
 // storedNames returns the names under which a meter may have rows of a customer.
@@ -190,15 +259,37 @@ func (l *Ledger) storedNames(ctx context.Context, meter string, customer []strin
 	if err != nil {
 		return nil, err
 	}
-	credentials, err := c.credentialsOf(ctx, l.policies, meter)
-	if err != nil || credentials == nil {
+	s, err := c.secretsOf(ctx, l.policies, meter)
+	if err != nil || len(s.credentials) != len(customer) {
 		return [][]string{customer}, err
 	}
+	if names, complete := spellings(customer, s.credentials); complete {
+		return names, nil
+	}
 
-	kept := cmp.Or(c.inClear[meter], &cached[clearNames]{})
-	inClear, err := kept.get(ctx, func(ctx context.Context) (clearNames, error) { return l.namesInClear(ctx, meter, credentials) })
-	shown := credentials.Hide(customer)
+	inClear, err := c.inClearOf(meter).get(ctx, func(ctx context.Context) (clearNames, error) { return l.namesInClear(ctx, meter, s.credentials) })
+	shown := s.credentials.Hide(customer)
 	return append([][]string{shown}, inClear[joinName(shown)]...), err
+}
+
+// spellings returns a name with each credential in clear and as a digest. It cannot do so if one is a digest already.
+func spellings(customer []string, credentials subject.Credentials) (names [][]string, complete bool) {
+	names = [][]string{customer}
+	for i, value := range customer {
+		if !credentials[i] || value == "" {
+			continue
+		}
+		if quota.IsDigest(value) {
+			return nil, false
+		}
+
+		for _, name := range names {
+			hidden := slices.Clone(name)
+			hidden[i] = keyhash.Digest(value)
+			names = append(names, hidden)
+		}
+	}
+	return names, true
 }
 
 // namesInClear returns the names of a meter's rows that hold credentials.

@@ -32,6 +32,9 @@ type Entry struct {
 	Inclusion *bill.Inclusion `json:",omitempty"`
 	// Planned is stored once the period has ended.
 	Planned *bill.Planned `json:",omitempty"`
+
+	// renamedBy is set on reading, if the name now hides a credential that no quota lists under secret.
+	renamedBy *meterSecrets
 }
 
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.

@@ -57,7 +57,7 @@ func (l *Ledger) Export(ctx context.Context, w io.Writer, f Filter, format Forma
 
 // ExportFile writes each selected entry once, by period label, meter and customer. A period's label
 // also selects its bridge. It reads a page at a time, so a slow reader holds no database connection.
-// The warnings say why usage or overage may be missing.
+// The warnings say why usage or overage may be missing, or invoiced twice.
 func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (warnings []string, err error) {
 	if err := l.checkFilter(ctx, r.Filter); err != nil {
 		return nil, err
@@ -87,6 +87,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	if r.Format == CSV {
 		file = newCSVWriter(w, r)
 	}
+	renamed := renames{}
 	write := func(entries []Entry) error {
 		names, err := r.namesOf(ctx, entries)
 		if err != nil {
@@ -107,6 +108,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 				r.OnReview()
 			}
 			for _, row := range rows {
+				renamed.add(e)
 				if err := file.write(row); err != nil {
 					return err
 				}
@@ -120,7 +122,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			return nil, err
 		}
 	}
-	return slices.Concat(expired, doubts.Warnings(), reading.Warnings()), file.close()
+	return slices.Concat(expired, doubts.Warnings(), reading.Warnings(), renamed.warnings()), file.close()
 }
 
 // withBridge returns a filter for each label that an export takes.

@@ -6,11 +6,14 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/keying"
+	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
 )
 
 // CustomerIn is Customer for one period, or else for the customer's latest one. A row keeps the name that it
 // began with, which an upgrade or a new secret may have changed since.
+// The result is for a Filter, and must not be shown: it keeps the given credentials in clear, which saves a walk
+// through the meter.
 func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attributes map[string]string) ([]string, error) {
 	current, err := l.Customer(ctx, meter, attributes)
 	if err != nil {
@@ -22,7 +25,11 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 		return current, err
 	}
 
-	earlier := slices.DeleteFunc(earlierNames(*p, attributes), func(name []string) bool { return slices.Equal(name, current) })
+	former, open := earlierNames(*p, attributes)
+	credentials := subject.CredentialsOf(p)
+	current = credentials.Reveal(current, open)
+	earlier := slices.CompactFunc([][]string{credentials.Reveal(former, open), open}, slices.Equal)
+	earlier = slices.DeleteFunc(earlier, func(name []string) bool { return slices.Equal(name, current) })
 	if len(earlier) == 0 {
 		return current, nil
 	}
@@ -35,7 +42,7 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 			return nil, err
 		}
 		if len(found) > 0 && found[0].Account.Period > latest {
-			name = found[0].Account.Customer
+			name = candidate
 			latest = found[0].Account.Period
 		}
 	}
@@ -43,11 +50,11 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 }
 
 // earlierNames returns a customer's name under the quota's former keys, and from before it had secrets.
-func earlierNames(p quota.Policy, attributes map[string]string) [][]string {
-	open := p
-	open.Secret = []string{}
+func earlierNames(p quota.Policy, attributes map[string]string) (former, open []string) {
+	withoutSecrets := p
+	withoutSecrets.Secret = []string{}
 
 	p.Former = keying.Former{Rules: p.Former.Rules}
-	former := quota.Limit{Policy: &p, Numbers: &p.Numbers}
-	return slices.CompactFunc([][]string{former.Account(attributes, time.Now()).Customer, open.Customer(attributes)}, slices.Equal)
+	limit := quota.Limit{Policy: &p, Numbers: &p.Numbers}
+	return limit.Account(attributes, time.Now()).Customer, withoutSecrets.Customer(attributes)
 }

@@ -76,7 +76,7 @@ func (l *Ledger) Grant(ctx context.Context, r GrantRequest) (GrantResult, error)
 	if err != nil {
 		return GrantResult{}, err
 	}
-	if err := l.hide(ctx, &e.Account); err != nil {
+	if err := l.hide(ctx, &e); err != nil {
 		return GrantResult{}, err
 	}
 	// The previous period may have another name for the customer; see CustomerIn.

@@ -56,7 +56,7 @@ func (l *Ledger) Withdraw(ctx context.Context, r WithdrawRequest) (WithdrawResul
 	if err != nil {
 		return WithdrawResult{}, err
 	}
-	if err := l.hide(ctx, &e.Account); err != nil {
+	if err := l.hide(ctx, &e); err != nil {
 		return WithdrawResult{}, err
 	}
 	g.Author, g.Message = r.Author, r.Message

@@ -72,7 +72,7 @@ func TestLintAsksHowALifetimeQuotaCountsIPv6(t *testing.T) {
 	open := policyFileWith(t, trial+" }")
 
 	_, rest := typed(t, []string{"policy", "lint", "-f", open})
-	assert.Regexp(t, `(?s)trial.ipv6Prefix: is missing.*Write 64.*Write 128.*exit code 1`, rest)
+	assert.Regexp(t, `(?s)trial.ipv6Prefix: is missing.*Write 64.*Write 128.*cannot tell whether you run a coordinator.*exit code 1`, rest)
 	_, rest = typed(t, []string{"policy", "lint", "-f", policyFileWith(t, trial+", ipv6Prefix: 128 }")})
 	assert.Empty(t, rest)
 

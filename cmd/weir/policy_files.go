@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +26,14 @@ func (c *cli) policyLint() *cobra.Command {
 		for _, warning := range append(quota.LintFiles(files), reach.Lint(policies)...) {
 			fmt.Fprintln(c.out, warning)
 		}
-		return cmp.Or(err, reach.CheckStandalone(policies))
+		if err != nil {
+			return err
+		}
+
+		if err := reach.CheckStandalone(policies); err != nil {
+			return fmt.Errorf("%w.\nLint cannot tell whether you run a coordinator, so write the field in either case", err)
+		}
+		return nil
 	})
 	fileFlag(cmd, &paths, "policy")
 	return cmd

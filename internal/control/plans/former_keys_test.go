@@ -3,6 +3,7 @@ package plans_test
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -159,10 +160,12 @@ func TestACredentialThatWasStoredInClearIsHidden(t *testing.T) {
 			c.use("payg", 100, credential)
 
 			exported := func() string {
-				rows, _ := c.export()
+				rows, warnings := c.export()
 				require.Len(t, rows, 1)
-				return rows[0].Customer[0]
+				return rows[0].Customer[0] + strings.Join(append([]string{""}, warnings...), ": ")
 			}
+			assert.Regexp(t, "^"+digest+`: meter calls .*secret: \[\].*secret: \[sid\].*once more, under their new names$`, exported())
+			require.NoError(t, c.applyFields("secret: [sid]"))
 			assert.Equal(t, digest, exported())
 			assert.Equal(t, []int64{200}, c.overages())
 			assert.Equal(t, []string{digest + " payg 120%"}, c.top(10))
@@ -186,10 +189,17 @@ func TestACredentialThatWasStoredInClearIsHidden(t *testing.T) {
 			require.NoError(t, c.applyFields("secret: []"))
 			assert.Equal(t, credential, exported(), "the stored name is a billing id")
 
-			require.NoError(t, c.applyFields(""))
-			_, err = c.Policies.Apply(t.Context(), policystore.Change{Delete: []string{"payg"}})
-			require.NoError(t, err)
-			assert.Equal(t, digest, exported(), "after the quota is deleted")
+			deleteWith := func(fields string) {
+				require.NoError(t, c.applyFields(fields))
+				_, err = c.Policies.Apply(t.Context(), policystore.Change{Delete: []string{"payg"}})
+				require.NoError(t, err)
+			}
+			deleteWith("")
+			assert.Regexp(t, "^"+digest+": meter calls .*delete it again$", exported())
+			deleteWith("secret: [sid]")
+			assert.Equal(t, digest, exported())
+			deleteWith("secret: []")
+			assert.Equal(t, credential, exported())
 		})
 	}
 }

@@ -79,7 +79,7 @@ func (e *Editor) unreached(ctx context.Context, p *quota.Policy, key []string) [
 	return e.Plans.Ledger.Bills().UnreachedOf(ctx, p.MeterName(), e.rowName(ctx, p, key))
 }
 
-// rowName returns the name of a key's latest usage row. If the ledger fails, the caller's own read reports that.
+// rowName selects a key's latest usage row, and must not be shown. If the ledger fails, the caller's own read reports that.
 func (e *Editor) rowName(ctx context.Context, p *quota.Policy, key []string) []string {
 	attributes := KeyAttributes(p, key)
 	if name, err := e.Plans.Ledger.CustomerIn(ctx, p.MeterName(), "", attributes); err == nil {

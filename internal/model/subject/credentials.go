@@ -40,3 +40,14 @@ func (c Credentials) Hide(values []string) []string {
 	}
 	return shown
 }
+
+// Reveal undoes Hide for the credentials that open holds in clear.
+func (c Credentials) Reveal(shown, open []string) []string {
+	values := slices.Clone(shown)
+	for i, isCredential := range c {
+		if isCredential && shown[i] == keyhash.Digest(open[i]) {
+			values[i] = open[i]
+		}
+	}
+	return values
+}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -64,19 +65,41 @@ func invoiceEndedMonth(t *testing.T, checkout, state string, toReview bool) (sen
 	programs := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(programs, "weir"), []byte("#!/bin/sh\necho '"+export+"'\n"), 0o700))
 
-	var mu sync.Mutex
-	billing := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	return newBilling(t).invoice(t, checkout, programs, state)
+}
+
+// billing is a billing system that accepts every total.
+type billing struct {
+	url string
+
+	mu   sync.Mutex
+	sent []string
+}
+
+func newBilling(t *testing.T) *billing {
+	t.Helper()
+	b := &billing{}
+	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var total struct{ Customer string }
 		assert.NoError(t, json.NewDecoder(r.Body).Decode(&total))
 
-		mu.Lock()
-		defer mu.Unlock()
-		sent = append(sent, total.Customer)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.sent = append(b.sent, total.Customer)
 	}))
+	t.Cleanup(endpoint.Close)
+	b.url = endpoint.URL
+	return b
+}
 
+// invoice runs the send-usage.sh of a checkout with the weir in programs, and returns the customers of all runs so far.
+func (b *billing) invoice(t *testing.T, checkout, programs, state string, env ...string) (sent []string, err error) {
+	t.Helper()
 	job := exec.CommandContext(t.Context(), "bash", filepath.Join(checkout, "examples/invoice/send-usage.sh"))
-	job.Env = []string{"PATH=" + programs + ":" + os.Getenv("PATH"), "BILLING_URL=" + billing.URL, "STATE_DIR=" + state}
+	job.Env = append([]string{"PATH=" + programs + ":" + os.Getenv("PATH"), "BILLING_URL=" + b.url, "STATE_DIR=" + state}, env...)
 	_, err = harness.Output(job)
-	billing.Close()
-	return sent, err
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.sent), err
 }
