@@ -128,6 +128,10 @@ func measureHead(r *http.Request) (lines int, bytes int64) {
 
 func (a *admission) demandOf(r *http.Request, headerBytes int64) demand {
 	d := demand{bytes: requestBytes + headerCopies*headerBytes}
+	if !isGRPC(r) { // those calls share their connections to the app
+		d.descriptors = 1
+	}
+
 	switch {
 	case r.ProtoMajor == 1 && len(r.Header["Upgrade"]) > 0:
 		d.bytes += socketBytes

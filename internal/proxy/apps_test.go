@@ -202,6 +202,44 @@ func TestPostsShareAConnectionThatTheAppLeavesOpen(t *testing.T) {
 	assert.Less(t, connections.Load(), int64(10))
 }
 
+func TestOneDroppedRequestCostsFewConnections(t *testing.T) {
+	t.Parallel()
+	var open, most atomic.Int64
+	s := startSite(t, startNode(t), nil, unlimited, keepIdleConnections, rawApp(t, "tcp", "127.0.0.1:0", func(conn net.Conn, from *bufio.Reader) {
+		most.Store(max(most.Load(), open.Add(1)))
+		defer open.Add(-1)
+		for more := true; more; {
+			more = answerOne(conn, from)
+		}
+	}))
+	keepAlive := &s.Proxy.app.keepAlive
+	keepAlive.closed()
+
+	c := s.dial()
+	for end := time.Now().Add(stuckAfter); !keepAlive.works.Load(); {
+		require.Equal(t, http.StatusOK, s.post(c))
+		require.True(t, time.Now().Before(end), "the app's connections are still not reused")
+	}
+	assert.Less(t, most.Load(), int64(20))
+}
+
+func TestACallerThatClosesItsHalfIsNotToldThatNothingRan(t *testing.T) {
+	t.Parallel()
+	begun := make(chan struct{})
+	s := startSite(t, startNode(t), func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		close(begun)
+		<-r.Context().Done()
+	}, unlimited)
+
+	c := s.send("POST /", "Content-Length: 4").write("data")
+	receive(t, begun)
+	require.NoError(t, closeWrite(c.Conn))
+
+	answer, _ := io.ReadAll(c)
+	assert.Empty(t, answer)
+}
+
 // The app stops reading after two requests, and closes a moment later. The proxy finds that out only when it writes.
 func TestAnIdleConnectionThatTheAppHasClosedCausesNo502(t *testing.T) {
 	t.Parallel()

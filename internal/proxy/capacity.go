@@ -115,9 +115,9 @@ type holder struct {
 }
 
 // demand is what one request holds.
-type demand struct{ bytes, upload int64 }
+type demand struct{ bytes, upload, descriptors int64 }
 
-func (d demand) amount() amount { return amount{bytes: d.bytes, descriptors: 1} }
+func (d demand) amount() amount { return amount{bytes: d.bytes, descriptors: d.descriptors} }
 
 // update applies a change to a connection, and closes the idle ones for which there is then no room.
 func (c *capacity) update(h *holder, change func()) {

@@ -173,6 +173,9 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	unreachable := op != nil && op.Op == "dial" && !errors.Is(err, context.Canceled)
 	if x.callerLeft() && !unreachable {
 		x.outcome = abandoned
+		if x.upload == nil || x.upload.complete.Load() { // a caller that has closed only its half must not read that nothing ran
+			panic(http.ErrAbortHandler) //nolint:forbidigo // this asks net/http to drop the connection
+		}
 		headers.Invalid("The request was broken off.").Write(w)
 		return
 	}

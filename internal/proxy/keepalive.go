@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -9,16 +10,19 @@ import (
 const (
 	// keepAliveProof is how long the app must leave a connection open after an answer.
 	keepAliveProof = 200 * time.Millisecond
-	// keepAliveDoubt is how long that proves nothing after the app has closed another. It may only be slow to close.
-	keepAliveDoubt = time.Minute
+	// proofsAfterClose in a row are needed once the app has closed a connection. It may only be slow to close, or have crashed once.
+	proofsAfterClose = 5
 )
 
 // keepAlive learns whether the app takes a second request on a connection. Some servers, such as uWSGI,
 // close each one after its answer without saying so. A POST that meets the closing connection is lost.
 type keepAlive struct {
 	works atomic.Bool
-	// closedAt is nil until the app has closed a connection in that way.
-	closedAt atomic.Pointer[time.Time]
+
+	mu sync.Mutex
+	// doubts is how many proofs do not count yet.
+	doubts    int
+	nextWatch time.Time
 }
 
 // reused records that the app has answered twice on one connection.
@@ -26,8 +30,33 @@ func (k *keepAlive) reused() { k.works.Store(true) }
 
 // closed records that the app has closed a connection after its first answer, without saying so.
 func (k *keepAlive) closed() {
-	k.closedAt.Store(new(time.Now()))
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.doubts = proofsAfterClose - 1
 	k.works.Store(false)
+}
+
+func (k *keepAlive) leftOpen() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.doubts > 0 {
+		k.doubts--
+		return
+	}
+	k.works.Store(true)
+}
+
+// wantsWatch selects one new connection in each keepAliveProof, since a watched one holds a descriptor, and a worker of some apps.
+func (k *keepAlive) wantsWatch() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	now := time.Now()
+	if now.Before(k.nextWatch) {
+		return false
+	}
+	k.nextWatch = now.Add(keepAliveProof)
+	return true
 }
 
 // watch learns from a connection that has had its first answer, and closes it.
@@ -35,11 +64,10 @@ func (k *keepAlive) watch(conn *http.ClientConn) {
 	time.AfterFunc(keepAliveProof, func() {
 		defer conn.Close()
 
-		switch last := k.closedAt.Load(); {
-		case conn.Err() != nil:
+		if conn.Err() != nil {
 			k.closed()
-		case last == nil, time.Since(*last) > keepAliveDoubt:
-			k.works.Store(true)
+		} else {
+			k.leftOpen()
 		}
 	})
 }

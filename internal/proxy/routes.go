@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/headers"
@@ -56,8 +57,13 @@ func matchEveryReading(patterns []string) (func(*http.Request) bool, error) {
 
 	return func(r *http.Request) bool {
 		path := sentPath(r.URL)
-		if startsWithHost(path) {
+		if isAmbiguous(path) {
 			return false
+		}
+
+		// Policies ignore a final slash, but a strict router does not. So it must be listed, or be covered by a wildcard.
+		if strings.HasSuffix(path, "/") && !slices.ContainsFunc(routes, func(route string) bool { return pathOf(route) == path }) {
+			path += "x"
 		}
 
 		attributes := map[string]string{}
@@ -66,10 +72,15 @@ func matchEveryReading(patterns []string) (func(*http.Request) bool, error) {
 	}, nil
 }
 
-// startsWithHost reports whether an app's URL parser may take a path such as //static/api for a host and /api.
-func startsWithHost(path string) bool {
-	return strings.HasPrefix(strings.ReplaceAll(unescape(path), `\`, "/"), "//")
+// isAmbiguous reports a path whose readings policies do not list. An app may take //static/api for a host
+// and /api, read %5C as a slash, or decode twice.
+func isAmbiguous(path string) bool {
+	decoded := unescape(path)
+	return strings.Contains(decoded, "//") || strings.Contains(decoded, `\`) || escape.MatchString(decoded)
 }
+
+// pathOf returns a pattern without its method.
+func pathOf(route string) string { return route[strings.LastIndexByte(route, ' ')+1:] }
 
 // routePolicy returns a policy that matches one route, or says why the pattern would match none.
 func routePolicy(id int, pattern string) (quota.Policy, error) {

@@ -11,7 +11,9 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
-func skipping(c *setup) { c.SkippedRoutes = []string{"GET /healthz", " /static/*", "GET /*.css"} }
+func skipping(c *setup) {
+	c.SkippedRoutes = []string{"GET /healthz", " /static/*", "GET /*.css", "GET /ping/"}
+}
 
 func TestACheckIsSkippedOnlyIfEveryReadingOfThePathIsListed(t *testing.T) {
 	t.Parallel()
@@ -19,7 +21,7 @@ func TestACheckIsSkippedOnlyIfEveryReadingOfThePathIsListed(t *testing.T) {
 
 	for _, line := range []string{
 		"GET /healthz", "GET /healthz?full=/../api", "POST /static/a", "GET /static/a/b%20c.png", "GET /static/a/../b", "GET /a/b.css",
-		"GET http://shop.example/healthz",
+		"GET http://shop.example/healthz", "GET /ping/", "GET /static/a/",
 	} {
 		assert.Equal(t, http.StatusOK, s.send(line).reply().StatusCode, line)
 	}
@@ -29,7 +31,7 @@ func TestACheckIsSkippedOnlyIfEveryReadingOfThePathIsListed(t *testing.T) {
 		"GET /", "POST /healthz", "GET /HEALTHZ", "GET /healthz/a", "GET /static/../api", "GET /static/%2e%2e/api", "GET /static/..%2Fapi",
 		`GET /static/..\api`, "GET /static/..;/api", "GET /api/../static/a", "GET /api/..%2Fhealthz", "GET /api#/../healthz", "GET /healthz#/../api",
 		"GET /api;.css", "GET /api?.css", "GET /api#.css", "GET //static/api", "GET /api.php/a.css", "GET /api.%50HP/a.css", "OPTIONS *",
-		"GET /index.php/healthz", "GET /index.php/static/a",
+		"GET /index.php/healthz", "GET /index.php/static/a", "GET /static/..%5capi", "GET /healthz/", "GET /healthz//", "GET /static/%252e%252e/api",
 	} {
 		assert.Equal(t, http.StatusServiceUnavailable, s.send(line).reply().StatusCode, line)
 	}

@@ -47,6 +47,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	case t.needsHTTP2(r):
 		return p.http2.RoundTrip(r)
 	case !isRepeatable(r) && !t.keepAlive.works.Load():
+		p.http1.CloseIdleConnections() // an app with one worker accepts no connection while it has an idle one
 		return t.sendOnNewConnection(p.http1, r)
 	}
 
@@ -72,12 +73,13 @@ func (t *transport) needsHTTP2(r *http.Request) bool {
 	if r.ProtoMajor != 2 {
 		return false
 	}
+	return isGRPC(r) || (t.scheme == "https" && strings.HasPrefix(r.Header.Get("Content-Type"), "application/connect+"))
+}
 
-	contentType := r.Header.Get("Content-Type")
-	if rest, isGRPC := strings.CutPrefix(contentType, "application/grpc"); isGRPC {
-		return !strings.HasPrefix(rest, "-web")
-	}
-	return t.scheme == "https" && strings.HasPrefix(contentType, "application/connect+")
+// isGRPC leaves out gRPC-Web, which works over HTTP/1.1.
+func isGRPC(r *http.Request) bool {
+	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
+	return ok && r.ProtoMajor == 2 && !strings.HasPrefix(rest, "-web")
 }
 
 // isRepeatable reports whether the app may get a request twice. The proxy keeps no body to send again.
@@ -85,7 +87,7 @@ func isRepeatable(r *http.Request) bool {
 	return r.Method != http.MethodPost && r.Method != http.MethodPatch && r.Body == nil
 }
 
-// sendOnNewConnection uses a connection for one request, and then watches whether the app leaves it open.
+// sendOnNewConnection uses a connection for one request, and now and then watches whether the app leaves it open.
 func (t *transport) sendOnNewConnection(pool *http.Transport, r *http.Request) (*http.Response, error) {
 	conn, err := pool.NewClientConn(r.Context(), t.scheme, t.host)
 	if err != nil {
@@ -94,7 +96,10 @@ func (t *transport) sendOnNewConnection(pool *http.Transport, r *http.Request) (
 
 	// net/http closes a connection that does not become idle.
 	trace := &httptrace.ClientTrace{PutIdleConn: func(error) { t.keepAlive.watch(conn) }}
-	res, err := conn.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	r = r.WithContext(httptrace.WithClientTrace(r.Context(), trace))
+	r.Close = len(r.Header["Upgrade"]) == 0 && !t.keepAlive.wantsWatch()
+
+	res, err := conn.RoundTrip(r)
 	if err != nil {
 		_ = conn.Close()
 	}
