@@ -258,7 +258,7 @@ func TestAnIdleConnectionThatTheAppHasClosedCausesNo502(t *testing.T) {
 						answerOne(conn, from)
 					}
 				}
-				_ = conn.(*net.UnixConn).CloseRead()
+				_ = conn.(*net.UnixConn).CloseRead() //nolint:errcheck // it is a Unix socket
 				closed <- struct{}{}
 				time.Sleep(keepAliveProof)
 			}))
@@ -447,6 +447,6 @@ func TestAnUpgradedConnectionCanBeHalfClosed(t *testing.T) {
 	}))
 
 	c := s.openSocket(s.dial()).write("ping")
-	require.NoError(t, c.Conn.(*net.TCPConn).CloseWrite())
+	require.NoError(t, closeWrite(c.Conn))
 	expect(t, c.reader, "ping")
 }
