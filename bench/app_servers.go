@@ -132,8 +132,8 @@ func serveFrom(t *lab.Trial, dir, role string, command func(addr string) []strin
 // pauses returns the times between bursts. They lie around those at which one side closes a connection:
 // at once, after weir proxy's 200 ms and 1 s, and after the server's keep-alive time.
 func (a appServer) pauses() (pauses []time.Duration) {
-	for _, offset := range []time.Duration{0, -2, 2, -10, 10, -50, 50} {
-		for _, closing := range []int{0, 200 * time.Millisecond, time.Second, a.keepAlive} {
+	for _, offset := range []int{0, -2, 2, -10, 10, -50, 50} {
+		for _, closing := range []time.Duration{0, 200 * time.Millisecond, time.Second, a.keepAlive} {
 			pauses = append(pauses, max(0, closing+time.Duration(offset)*time.Millisecond))
 		}
 	}
