@@ -15,12 +15,15 @@ import (
 
 // The proxy's connections to its node.
 const (
-	// fewConnections suffice for steady traffic.
-	fewConnections = 16
+	// fewConnections is what the client can open under steady traffic: 8 for lone checks, 1 for their batches, and 9 for each lane of its queue.
+	fewConnections = 8 + 1 + 2*9
 	// burstConnections adds one for each check in flight, since a new proxy sends no batches until it has found that the node takes them.
 	// A dial goes on after its check has found another connection, which can double that.
 	burstConnections = fewConnections + 2*256
 )
+
+// exportTime allows for the scans, 30 s apart, that find the usage which a killed node had not reported.
+const exportTime = 2 * time.Minute
 
 // proxyLoad is a row of the table. Its function plays the load, and states the bounds that are its own.
 type proxyLoad struct {
@@ -115,7 +118,8 @@ func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool
 
 	billErrors := make([]int64, len(runs))
 	var strangers map[string]int64
-	cluster.Poll(billingTime, func() bool {
+	ended := time.Now()
+	cluster.Poll(exportTime, func() bool {
 		bills := map[string]map[string]int64{"requests": cluster.Bills("requests"), "rows": cluster.Bills("rows")}
 		strangers = maps.Clone(bills["requests"])
 
@@ -129,6 +133,7 @@ func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool
 		}
 		return sum == 0
 	})
+	fmt.Fprintf(cluster.Details, "waited %.0f s for the export\n", time.Since(ended).Seconds())
 	cluster.Bound(len(strangers) == 0, "all rows", "%d keys were billed that never reached the app", len(strangers))
 
 	row := cluster.Table("load", "sent|%d", "reached the app|%d", "refused by the proxy|%d", "p99 (ms)|%.0f", "honest: refused|%d", "undecided|%d",

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Floods, costs, streams and idle connections through weir proxy, with default flags. The app counts what passes.
-# Prints a table of docs/chaos.md, and exits with 1 if a bound is broken. Takes two minutes.
+# Prints a table of docs/chaos.md, and exits with 1 if a bound is broken. Takes three minutes.
 # It always runs on processes. Linux only, with a ulimit -n of 20,000.
 #
 #	-only REGEXP  selects rows by their first column, for example 'costs|streams'
