@@ -122,17 +122,19 @@ func stallNode(r *loadRun) {
 	r.bound(denied == r.load.Checks, "only %d of %d requests beyond the limit were denied", denied, r.load.Checks)
 }
 
-// fillWithIdleConnections opens a tenth more than the proxy has descriptors. Every other one first makes a
-// request. The honest customers then connect from the same address, and the proxy needs connections to the app.
+// fillWithIdleConnections opens a tenth more than the proxy has descriptors. Half of them make a request. The silent
+// ones come last, since the proxy closes those after 10 s anyway.
+// The honest customers then connect from the same address, and the proxy needs connections to the app.
 func fillWithIdleConnections(r *loadRun) {
 	ctx, hangUp := context.WithCancel(r.Ctx)
 	defer hangUp()
 
 	var answers []chaos.Answer
-	for i := range r.size(r.descriptors) * 11 / 10 {
+	connections := r.size(r.descriptors) * 11 / 10
+	for i := range connections {
 		w := r.newWire()
 		r.Must(w.open(ctx))
-		if i%2 == 1 {
+		if i < connections/2 {
 			answers = append(answers, w.answer(ctx, siteRequest("/items", "load", r.key("idler", 0)), time.Now()))
 			r.Expect(answers[len(answers)-1].Err == nil, "connection %d was not served: %v", i, answers[len(answers)-1].Err)
 		}
