@@ -193,13 +193,18 @@ func (d *decoder) fillField(e entry, out reflect.Value, known []reflect.StructFi
 	switch {
 	case choices[e.name] != nil:
 		field.SetString(strings.ToLower(strings.TrimSpace(field.String())))
-	case e.name == "key" || e.name == "secret":
+	case e.name == "key" || e.name == "secret" || e.name == "breakdown":
 		for _, name := range field.Seq2() {
 			name.SetString(strings.TrimSpace(name.String()))
 		}
 		if strings.ContainsAny(strings.TrimSpace(e.value.Value), ", +") {
 			d.add(e.path, "looks like several attributes", "write a list such as [ip, username]")
 		}
+	case e.name == "bill":
+		for _, entry := range field.Seq2() {
+			entry.SetString(strings.ToLower(strings.TrimSpace(entry.String())))
+		}
+		c.want(field.Len() > 0, e.path, "is empty", "write [2xx] to bill only successes, or remove it")
 	case e.path == "denial.message" || e.path == "denial.url":
 		field.SetString(strings.TrimSpace(field.String()))
 		c.want(field.String() != "", e.path, "is empty", "give it a value, or remove it")

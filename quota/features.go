@@ -8,6 +8,8 @@ var features = []struct {
 	name   string
 	usedBy func(*Policy) bool
 }{
+	{"bill", func(p *Policy) bool { return len(p.Bill) > 0 }},
+	{"breakdown", func(p *Policy) bool { return len(p.Breakdown) > 0 }},
 	{"cidr", anyPattern(func(attribute, pattern string) bool {
 		_, ok := parseNetwork(attribute, pattern)
 		return ok

@@ -285,6 +285,7 @@ func TestFeatures(t *testing.T) {
 	}
 	seen = append(seen, (&quota.Policy{Algorithm: quota.Quota, Enforcement: quota.Leased}).Features()...)
 	seen = append(seen, (&quota.Policy{Numbers: quota.Numbers{ResetDate: "03-15"}}).Features()...)
+	seen = append(seen, (&quota.Policy{Bill: quota.Bill{"2xx"}, Breakdown: []string{"route"}}).Features()...)
 	seen = append(seen, (&quota.Policy{Overflow: "credits"}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false), LockFor: 1}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.Concurrency, Overdraft: new(false)}).Features()...)

@@ -84,6 +84,10 @@ type Policy struct {
 	Soft bool `yaml:"soft,omitempty" json:"soft,omitempty"`
 	// Overflow names the quota that takes a cost which does not fit this one. That quota is charged in no other way.
 	Overflow string `yaml:"overflow,omitempty" json:"overflow,omitempty"`
+	// Bill lists the answers that a quota bills. A client that reports another status gets the cost refunded.
+	Bill Bill `yaml:"bill,omitempty,flow" json:"bill,omitempty"`
+	// Breakdown lists the attributes by which the nodes sum a quota's usage, to explain a bill.
+	Breakdown []string `yaml:"breakdown,omitempty,flow" json:"breakdown,omitempty"`
 	// Secret lists the key attributes that usage reports show only as a digest; see Customer. Those with the name
 	// of a credential, such as authorization, are secret too, unless the list is empty and not nil.
 	Secret []string `yaml:"secret,omitempty,flow" json:"secret,omitzero"`

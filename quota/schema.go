@@ -39,9 +39,9 @@ func schema(t reflect.Type) map[string]any {
 				properties["burst"] = map[string]any{"type": property["type"], "description": fieldHelp["burst"]}
 			case "status":
 				property["enum"] = denialStatuses
-			case "notifyAt": // or 80%
-				percent := map[string]any{"type": []string{"integer", "string"}}
-				property = map[string]any{"anyOf": []map[string]any{{"type": "array", "items": percent}, percent}}
+			case "notifyAt", "bill": // 80 or 80%, and 404 or 4xx
+				item := map[string]any{"type": []string{"integer", "string"}}
+				property = map[string]any{"anyOf": []map[string]any{{"type": "array", "items": item}, item}}
 			}
 			if known := choices[f.Name]; known != nil {
 				property["enum"] = known

@@ -43,6 +43,8 @@ var fieldHelp = map[string]string{
 	"notifyAt":  "Quotas: percentages of the limit that send an event, such as [80, 100]. Each is 1 to 100, or up to 1000 in a soft quota. Default: none.",
 	"soft":      "Quotas: count past the limit and deny nothing, even if onStoreFailure is closed. Default: false.",
 	"overflow":  "Quotas: the id of the quota that takes a cost which does not fit this one, such as prepaid credits. Default: none.",
+	"bill":      "Quotas: the answers to bill, such as [2xx, 3xx, 404] or all. 2xx is always billed, and other answers are refunded. Default: every status below 500.",
+	"breakdown": "Quotas: up to 5 attributes by which to show where the usage went, such as [route, apiKey]. Default: none.",
 
 	"denial":  "Your own message, link and status for a limit that is used up. Default: none.",
 	"message": "One line of plain text for the client, up to 300 bytes, without templates or markup. Default: Weir's sentence.",

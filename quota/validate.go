@@ -64,12 +64,15 @@ var (
 		"notifyAt":   {Quota},
 		"soft":       {Quota},
 		"overflow":   {Quota},
+		"bill":       {Quota},
+		"breakdown":  {Quota},
 	}
 )
 
 const (
 	maxCount       = 1 << 40
 	maxDescription = 1000
+	maxBreakdown   = 5
 	tenYears       = 10 * 365 * 24 * time.Hour
 )
 
@@ -212,12 +215,23 @@ func (c *checks) quota(p *Policy) {
 		c.want(anniversary.Valid(p.ResetDate), "resetDate", fmt.Sprintf("%q is not a date", clip(p.ResetDate)), anniversary.Remedy)
 		c.want(p.Period == PeriodYear, "resetDate", "is for period: year", "change the period or remove the field")
 	}
+	c.bill(p.Bill)
+	c.breakdown(p.Breakdown)
 	seen := map[int]bool{}
 	for i, percent := range p.NotifyAt {
 		path := fmt.Sprintf("notifyAt[%d]", i)
 		c.want(percent >= 1 && (percent <= 100 || p.Soft && percent <= 1000), path, "must be a percentage from 1 to 100, or to 1000 in a soft quota", "write for example [80, 100]")
 		c.want(!seen[percent], path, "appears twice", "remove one of the two")
 		seen[percent] = true
+	}
+}
+
+func (c *checks) breakdown(attributes []string) {
+	c.want(len(attributes) <= maxBreakdown, "breakdown", fmt.Sprintf("has more than %d attributes", maxBreakdown), "keep those that explain a bill, such as [route, apiKey]")
+	for i, a := range attributes {
+		path := fmt.Sprintf("breakdown[%d]", i)
+		c.want(!unprintable(a), path, "is an empty or unprintable attribute name", "write for example route")
+		c.want(slices.Index(attributes, a) == i, path, "appears twice", "remove one of the two")
 	}
 }
 

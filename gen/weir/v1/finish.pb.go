@@ -141,7 +141,19 @@ type FinishedCheck struct {
 	// Costs by unit that the request really used. The estimate of a unit that is missing stays charged.
 	Costs map[string]int64 `protobuf:"bytes,9,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Refund returns the estimates. It cannot be combined with a true cost.
-	Refund        RefundScope `protobuf:"varint,10,opt,name=refund,proto3,enum=weir.v1.RefundScope" json:"refund,omitempty"`
+	Refund RefundScope `protobuf:"varint,10,opt,name=refund,proto3,enum=weir.v1.RefundScope" json:"refund,omitempty"`
+	// Status of the HTTP response. A quota whose bill leaves it out is refunded. Without it, the request is billed.
+	Status int32 `protobuf:"varint,11,opt,name=status,proto3" json:"status,omitempty"`
+	// Replayed says that the response repeated an earlier one, as for an idempotency key. No quota bills it.
+	Replayed bool `protobuf:"varint,12,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	// Bill errors makes the quotas that have no bill field bill every status.
+	BillErrors bool `protobuf:"varint,13,opt,name=bill_errors,json=billErrors,proto3" json:"bill_errors,omitempty"`
+	// Undecided says that the request was served although no node had charged its check.
+	// Its whole cost is charged to quotas, in the period of checked_at_ms. Rate limits are left alone.
+	Undecided bool `protobuf:"varint,14,opt,name=undecided,proto3" json:"undecided,omitempty"`
+	// Ticket is the header Weir-Ticket of weir proxy. It replaces the fields that describe the check.
+	// It is accepted for 24 hours, and a repeat changes nothing.
+	Ticket        string `protobuf:"bytes,15,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,6 +256,41 @@ func (x *FinishedCheck) GetRefund() RefundScope {
 		return x.Refund
 	}
 	return RefundScope_REFUND_SCOPE_UNSPECIFIED
+}
+
+func (x *FinishedCheck) GetStatus() int32 {
+	if x != nil {
+		return x.Status
+	}
+	return 0
+}
+
+func (x *FinishedCheck) GetReplayed() bool {
+	if x != nil {
+		return x.Replayed
+	}
+	return false
+}
+
+func (x *FinishedCheck) GetBillErrors() bool {
+	if x != nil {
+		return x.BillErrors
+	}
+	return false
+}
+
+func (x *FinishedCheck) GetUndecided() bool {
+	if x != nil {
+		return x.Undecided
+	}
+	return false
+}
+
+func (x *FinishedCheck) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
 }
 
 // FinishResponse answers a FinishRequest.
@@ -371,7 +418,7 @@ const file_weir_v1_finish_proto_rawDesc = "" +
 	"\n" +
 	"\x14weir/v1/finish.proto\x12\aweir.v1\x1a\x15weir/v1/limiter.proto\"?\n" +
 	"\rFinishRequest\x12.\n" +
-	"\x06checks\x18\x01 \x03(\v2\x16.weir.v1.FinishedCheckR\x06checks\"\xff\x04\n" +
+	"\x06checks\x18\x01 \x03(\v2\x16.weir.v1.FinishedCheckR\x06checks\"\x8a\x06\n" +
 	"\rFinishedCheck\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.FinishedCheck.AttributesEntryR\n" +
@@ -386,7 +433,13 @@ const file_weir_v1_finish_proto_rawDesc = "" +
 	"\x04cost\x18\b \x01(\x03H\x01R\x04cost\x88\x01\x01\x127\n" +
 	"\x05costs\x18\t \x03(\v2!.weir.v1.FinishedCheck.CostsEntryR\x05costs\x12,\n" +
 	"\x06refund\x18\n" +
-	" \x01(\x0e2\x14.weir.v1.RefundScopeR\x06refund\x1a=\n" +
+	" \x01(\x0e2\x14.weir.v1.RefundScopeR\x06refund\x12\x16\n" +
+	"\x06status\x18\v \x01(\x05R\x06status\x12\x1a\n" +
+	"\breplayed\x18\f \x01(\bR\breplayed\x12\x1f\n" +
+	"\vbill_errors\x18\r \x01(\bR\n" +
+	"billErrors\x12\x1c\n" +
+	"\tundecided\x18\x0e \x01(\bR\tundecided\x12\x16\n" +
+	"\x06ticket\x18\x0f \x01(\tR\x06ticket\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +

@@ -46,6 +46,8 @@ type CheckRequest struct {
 	RequireRemaining bool `protobuf:"varint,8,opt,name=require_remaining,json=requireRemaining,proto3" json:"require_remaining,omitempty"`
 	// Use stored key gives a look that has a customer, and no apiKey, the newest of that customer's keys in the directory.
 	UseStoredKey bool `protobuf:"varint,9,opt,name=use_stored_key,json=useStoredKey,proto3" json:"use_stored_key,omitempty"`
+	// Require known key denies a check whose API key is not in the customer directory, before anything is charged.
+	RequireKnownKey bool `protobuf:"varint,10,opt,name=require_known_key,json=requireKnownKey,proto3" json:"require_known_key,omitempty"`
 	// Max wait is how long the caller will wait in line for token buckets that have a maxWait.
 	// A caller that sets it must obey wait_ms.
 	MaxWaitMs     int64 `protobuf:"varint,30,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
@@ -146,6 +148,13 @@ func (x *CheckRequest) GetUseStoredKey() bool {
 	return false
 }
 
+func (x *CheckRequest) GetRequireKnownKey() bool {
+	if x != nil {
+		return x.RequireKnownKey
+	}
+	return false
+}
+
 func (x *CheckRequest) GetMaxWaitMs() int64 {
 	if x != nil {
 		return x.MaxWaitMs
@@ -180,6 +189,8 @@ type CheckResponse struct {
 	Receipt string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	// Blocked is present when a block denies the request. No policy is then asked or charged, so only a look has decisions.
 	Blocked *Blocked `protobuf:"bytes,11,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// Unknown key is true when require_known_key denies the request.
+	UnknownKey bool `protobuf:"varint,12,opt,name=unknown_key,json=unknownKey,proto3" json:"unknown_key,omitempty"`
 	// Wait is how long an allowed request must sleep until its turn. Only checks with max_wait_ms get one.
 	WaitMs        int64 `protobuf:"varint,30,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -291,6 +302,13 @@ func (x *CheckResponse) GetBlocked() *Blocked {
 		return x.Blocked
 	}
 	return nil
+}
+
+func (x *CheckResponse) GetUnknownKey() bool {
+	if x != nil {
+		return x.UnknownKey
+	}
+	return false
 }
 
 func (x *CheckResponse) GetWaitMs() int64 {
@@ -1088,7 +1106,9 @@ type Correction struct {
 	Repeated bool `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// Held is true when Redis did not answer. The node counts the correction in its memory, and bills
 	// that of a quota when Redis is back. The call needs no retry.
-	Held          bool `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`
+	Held bool `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`
+	// Skipped is true when the quota's period is final; nothing changed. Only Finish skips.
+	Skipped       bool `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1161,6 +1181,13 @@ func (x *Correction) GetRepeated() bool {
 func (x *Correction) GetHeld() bool {
 	if x != nil {
 		return x.Held
+	}
+	return false
+}
+
+func (x *Correction) GetSkipped() bool {
+	if x != nil {
+		return x.Skipped
 	}
 	return false
 }
@@ -1868,7 +1895,7 @@ var File_weir_v1_limiter_proto protoreflect.FileDescriptor
 
 const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/limiter.proto\x12\aweir.v1\x1a\x15weir/v1/hotspot.proto\"\x8d\x04\n" +
+	"\x15weir/v1/limiter.proto\x12\aweir.v1\x1a\x15weir/v1/hotspot.proto\"\xb9\x04\n" +
 	"\fCheckRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.CheckRequest.AttributesEntryR\n" +
@@ -1881,7 +1908,9 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x126\n" +
 	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x12+\n" +
 	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x12$\n" +
-	"\x0euse_stored_key\x18\t \x01(\bR\fuseStoredKey\x12\x1e\n" +
+	"\x0euse_stored_key\x18\t \x01(\bR\fuseStoredKey\x12*\n" +
+	"\x11require_known_key\x18\n" +
+	" \x01(\bR\x0frequireKnownKey\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x1e \x01(\x03R\tmaxWaitMs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1890,7 +1919,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xaa\x03\n" +
+	"\x05_cost\"\xcb\x03\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1903,7 +1932,9 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x18\n" +
 	"\areceipt\x18\n" +
 	" \x01(\tR\areceipt\x12*\n" +
-	"\ablocked\x18\v \x01(\v2\x10.weir.v1.BlockedR\ablocked\x12\x17\n" +
+	"\ablocked\x18\v \x01(\v2\x10.weir.v1.BlockedR\ablocked\x12\x1f\n" +
+	"\vunknown_key\x18\f \x01(\bR\n" +
+	"unknownKey\x12\x17\n" +
 	"\await_ms\x18\x1e \x01(\x03R\x06waitMsB\n" +
 	"\n" +
 	"\b_allowed\"a\n" +
@@ -1985,7 +2016,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"c\n" +
 	"\x0eSettleResponse\x125\n" +
 	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x9e\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xb8\x01\n" +
 	"\n" +
 	"Correction\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
@@ -1993,7 +2024,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\brefunded\x18\x03 \x01(\x03R\brefunded\x12\x18\n" +
 	"\acharged\x18\x04 \x01(\x03R\acharged\x12\x1a\n" +
 	"\brepeated\x18\x05 \x01(\bR\brepeated\x12\x12\n" +
-	"\x04held\x18\x06 \x01(\bR\x04held\"\xa9\x03\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\x12\x18\n" +
+	"\askipped\x18\a \x01(\bR\askipped\"\xa9\x03\n" +
 	"\rRefundRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.RefundRequest.AttributesEntryR\n" +

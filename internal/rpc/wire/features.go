@@ -34,6 +34,7 @@ var numberedFeatures = []string{
 	"homes", "managers", "routine", "receipts", "overdraft", "fills", "lives", "subscriptions", "wholeLimits",
 	"denialHistory", "ipPrefix", "denial", "lockFor", "wholeSlots", "holders", "leasedQuota",
 	"storedShares", "meterCalendars", "resetDate", "addressSlots", "keyDefaults", "earlyRoutine",
+	"bill", "breakdown",
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.
