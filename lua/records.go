@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
@@ -124,6 +125,10 @@ func correctCommand(c *quota.Correction) []any {
 	for _, marker := range c.Markers {
 		args = append(args, marker)
 	}
+	memory := quota.CorrectionMemory
+	if len(c.Markers) > 0 {
+		memory = ending.Memory(c.Markers[0])
+	}
 	checkedAt, included := "", ""
 	if !c.CheckedAt.IsZero() {
 		checkedAt = strconv.FormatInt(c.CheckedAt.UnixMicro(), 10)
@@ -131,6 +136,6 @@ func correctCommand(c *quota.Correction) []any {
 	if c.Terms.Known() {
 		included = includedArgument(new(c.Terms.Included()))
 	}
-	args = append(appendAccount(args, c.Region, &c.Account), c.Account.Limit, c.Units, int(c.Overflow), checkedAt, quota.CorrectionMemory.Milliseconds())
+	args = append(appendAccount(args, c.Region, &c.Account), c.Account.Limit, c.Units, int(c.Overflow), checkedAt, memory.Milliseconds())
 	return append(appendTerms(args, &c.Terms), included, c.Wanted.Uncut, c.Wanted.Recover, c.Wanted.Claim)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adjust"
@@ -27,6 +28,9 @@ type Adjustment struct {
 	Receipt string
 	// QuotasOnly leaves rate limits as they are.
 	QuotasOnly bool
+
+	// Ending is set by Finish, and then decides what each limit gets. It is for Weir's own use.
+	Ending *ending.Ending
 }
 
 // Correction is the effect of an Adjustment on one limit.
@@ -38,6 +42,8 @@ type Correction struct {
 	Repeated bool
 	// Held says that the store did not answer, so the node counts the correction in its memory. It needs no retry.
 	Held bool
+	// Skipped says that the quota's period is final, or its meter is gone, and nothing changed. Only Finish skips.
+	Skipped bool
 }
 
 // Settle is Adjust for policies without a unit: more is the true cost minus the estimate.
@@ -63,6 +69,9 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	var corrected []Correction
 	for _, r := range results {
 		corrected = append(corrected, Correction(r))
+		if r.Skipped {
+			l.metrics.Skipped.Inc()
+		}
 	}
 	return corrected, err
 }

@@ -1,6 +1,7 @@
 package regional
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -29,6 +30,10 @@ func (pl *planner) findTargets(a *Adjustment) (t adjust.Targets, err error) {
 	t.CheckedIn = r.Region
 	for i := range r.Entries {
 		m, err := pl.followReceipt(k, &r.Entries[i])
+		if gone, ok := errors.AsType[meterGoneError](err); ok && a.Ending != nil {
+			t.Gone = append(t.Gone, string(gone))
+			continue
+		}
 		if err != nil {
 			return t, err
 		}
@@ -180,11 +185,19 @@ func (pl *planner) chargeOnMeter(k *check, meter string, ofCustomer func(*charge
 
 	switch all := pl.planOnMeter(k, meter, func(*quota.Policy) bool { return true }); {
 	case len(all) == 0:
-		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more. That usage cannot be corrected. To correct the request's other limits, omit the receipt", quota.ErrInvalid, meter)
+		return nil, fmt.Errorf("%w: %w", quota.ErrInvalid, meterGoneError(meter))
 	case ofCustomer(&all[0]):
 		return &all[0], nil
 	}
 	return nil, fmt.Errorf("%w: receipt: is for another customer of meter %s; send the attributes of its check", quota.ErrInvalid, meter)
+}
+
+// meterGoneError is the name of a meter in a receipt.
+type meterGoneError string
+
+func (e meterGoneError) Error() string {
+	return fmt.Sprintf("receipt: names the meter %.100q, which no quota counts on any more. That usage cannot be corrected. "+
+		"To correct the request's other limits, omit the receipt", string(e))
 }
 
 // planOnMeter plans a charge for each selected quota of a meter, whether or not it matches.

@@ -36,6 +36,16 @@ func (n *Node) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.Ref
 	return call(ctx, n, n.assembled.Service.Limiter.Refund, m)
 }
 
+// Finish ends requests: it frees their slots, and bills them by their status and true cost.
+func (n *Node) Finish(ctx context.Context, m *weirv1.FinishRequest) (*weirv1.FinishResponse, error) {
+	for _, c := range m.GetChecks() {
+		if err := cmp.Or(validAttributes(c.GetAttributes()), validText("request_id", c.GetRequestId()), validText("holder", c.GetHolder())); err != nil {
+			return nil, err
+		}
+	}
+	return call(ctx, n, n.assembled.Service.Limiter.Finish, m)
+}
+
 // Renew extends a holder's concurrency slots.
 func (n *Node) Renew(ctx context.Context, m *weirv1.RenewRequest) (*weirv1.RenewResponse, error) {
 	if err := cmp.Or(validAttributes(m.GetAttributes()), validText("holder", m.GetHolder())); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/quota"
@@ -19,6 +20,11 @@ import (
 
 // Settle replaces the estimate of a check with its true cost.
 func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	return s.settle(ctx, m, nil)
+}
+
+// settle and refund have an ending if the call is Finish.
+func (s Limiter) settle(ctx context.Context, m *weirv1.SettleRequest, end *ending.Ending) (*weirv1.SettleResponse, error) {
 	if err := cmp.Or(validCost("estimate", m.GetEstimate()), validCost("cost", m.GetCost()),
 		validCosts("estimates", m.GetEstimates()), validCosts("costs", m.GetCosts())); err != nil {
 		return nil, err
@@ -30,7 +36,7 @@ func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.S
 		}
 		extras[unit] -= estimate
 	}
-	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: m.GetCost() - m.GetEstimate(), Extras: extras, ID: m.GetRequestId(), Receipt: m.GetReceipt()}
+	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: m.GetCost() - m.GetEstimate(), Extras: extras, ID: m.GetRequestId(), Receipt: m.GetReceipt(), Ending: end}
 	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
 	if err != nil {
 		return &weirv1.SettleResponse{Corrections: corrections}, err
@@ -51,16 +57,24 @@ func missingEstimates(m *weirv1.SettleRequest) (warnings []string) {
 
 // Refund returns the cost of a check.
 func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	return s.refund(ctx, m, nil)
+}
+
+func (s Limiter) refund(ctx context.Context, m *weirv1.RefundRequest, end *ending.Ending) (*weirv1.RefundResponse, error) {
 	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts()), requireCosts(m)); err != nil {
 		return nil, err
 	}
 
 	a := refundOf(m)
+	a.Ending = end
 	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
 	if err != nil {
 		return &weirv1.RefundResponse{Corrections: corrections}, err
 	}
 
+	if end != nil { // a client sends its estimates also where no policy counts them
+		a.Extras = nil
+	}
 	var warnings []string
 	if a.QuotasOnly && (a.Receipt != "" || len(corrections) > 0) { // the other costs may be those of rate limits
 		warnings = s.unknownUnits(a.Extras)
@@ -125,7 +139,10 @@ func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs 
 	out := make([]*weirv1.Correction, len(corrections))
 	for i, c := range corrections {
 		extra := int64(math.Round(c.Extra))
-		out[i] = &weirv1.Correction{Policy: c.Policy.ID, Unit: c.Policy.Unit, Charged: max(0, extra), Refunded: max(0, -extra), Repeated: c.Repeated, Held: c.Held}
+		out[i] = &weirv1.Correction{
+			Policy: c.Policy.ID, Unit: c.Policy.Unit, Charged: max(0, extra), Refunded: max(0, -extra),
+			Repeated: c.Repeated, Held: c.Held, Skipped: c.Skipped,
+		}
 	}
 	return out, err
 }

@@ -909,7 +909,9 @@ type QuotaCorrection struct {
 	// Uncut has the call fail if it gives back more than the known usage.
 	Uncut bool `protobuf:"varint,7,opt,name=uncut,proto3" json:"uncut,omitempty"`
 	// Recover, unless 0, is the part of a return that goes to the overflow quota.
-	Recover       int64 `protobuf:"varint,8,opt,name=recover,proto3" json:"recover,omitempty"`
+	Recover int64 `protobuf:"varint,8,opt,name=recover,proto3" json:"recover,omitempty"`
+	// More markers follow the others. Release 0.12.0, which accepts only two, ignores these.
+	MoreMarkers   []string `protobuf:"bytes,9,rep,name=more_markers,json=moreMarkers,proto3" json:"more_markers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -998,6 +1000,13 @@ func (x *QuotaCorrection) GetRecover() int64 {
 		return x.Recover
 	}
 	return 0
+}
+
+func (x *QuotaCorrection) GetMoreMarkers() []string {
+	if x != nil {
+		return x.MoreMarkers
+	}
+	return nil
 }
 
 // QuotaCorrected is quota.Corrected.
@@ -1140,7 +1149,7 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\fQuotaReading\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x14\n" +
 	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\x03R\breturned\"\xbd\x02\n" +
+	"\breturned\x18\x03 \x01(\x03R\breturned\"\xe0\x02\n" +
 	"\x0fQuotaCorrection\x12-\n" +
 	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x18\n" +
@@ -1149,7 +1158,8 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\boverflow\x18\x05 \x01(\x0e2\x16.weir.v1.QuotaOverflowR\boverflow\x12,\n" +
 	"\x06origin\x18\x06 \x01(\x0e2\x14.weir.v1.QuotaOriginR\x06origin\x12\x14\n" +
 	"\x05uncut\x18\a \x01(\bR\x05uncut\x12\x18\n" +
-	"\arecover\x18\b \x01(\x03R\arecoverB\x10\n" +
+	"\arecover\x18\b \x01(\x03R\arecover\x12!\n" +
+	"\fmore_markers\x18\t \x03(\tR\vmoreMarkersB\x10\n" +
 	"\x0e_checked_at_us\"b\n" +
 	"\x0eQuotaCorrected\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x03R\aapplied\x12\x1a\n" +

@@ -15,6 +15,11 @@ type Corrector interface {
 	Refund(context.Context, *weirv1.RefundRequest) (*weirv1.RefundResponse, error)
 }
 
+// Finisher can end requests in batches, and bill them by their status.
+type Finisher interface {
+	Finish(context.Context, *weirv1.FinishRequest) (*weirv1.FinishResponse, error)
+}
+
 // Renewer can keep concurrency slots for another lease.
 type Renewer interface {
 	Renew(context.Context, *weirv1.RenewRequest) (*weirv1.RenewResponse, error)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,8 +107,8 @@ func validUsage(m *weirv1.QuotaUsage) error {
 	return err
 }
 
-// maxMarkers is one for the period, and one for the period before.
-const maxMarkers = 2
+// maxMarkers is one each for a Settle, a Refund and a ticket, and one for the period before.
+const maxMarkers = 4
 
 func validCorrection(m *weirv1.QuotaCorrection) error {
 	_, knownOverflow := weirv1.QuotaOverflow_name[int32(m.GetOverflow())]
@@ -115,11 +116,12 @@ func validCorrection(m *weirv1.QuotaCorrection) error {
 	if !knownOverflow || !knownOrigin {
 		return invalid("overflow, origin: this node does not know the value; upgrade it")
 	}
+	markers := slices.Concat(m.GetMarkers(), m.GetMoreMarkers())
 	if err := cmp.Or(validUsage(m.GetAccount()), between("units", m.GetUnits(), -maxAmount, maxAmount),
-		between("recover", m.GetRecover(), 0, max(0, -m.GetUnits())), between("markers", int64(len(m.GetMarkers())), 0, maxMarkers)); err != nil {
+		between("recover", m.GetRecover(), 0, max(0, -m.GetUnits())), between("markers", int64(len(markers)), 0, maxMarkers)); err != nil {
 		return err
 	}
-	for i, key := range m.GetMarkers() {
+	for i, key := range markers {
 		if validKey(key) != nil || !quota.IsRequestKey(key) || quota.Slot(key) != quota.Slot(m.GetAccount().GetKey()) {
 			return invalid("markers[%d]: must be the key of a request with the hash tag of the account", i)
 		}

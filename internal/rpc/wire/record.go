@@ -1,11 +1,13 @@
 package wire
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
@@ -145,10 +147,19 @@ func FromUsage(m *weirv1.QuotaUsage) quota.Usage {
 	return u
 }
 
+// formerMarkers is how many markers a node of 0.12.0 accepts.
+const formerMarkers = 2
+
 // ToCorrection converts a correction to its message.
 func ToCorrection(c quota.Correction) *weirv1.QuotaCorrection {
+	first := min(len(c.Markers), formerMarkers)
+	if first > 0 && ending.Memory(c.Markers[0]) > quota.CorrectionMemory {
+		first = len(c.Markers) // such a node must refuse a ticket's call, which it would forget too soon
+	}
+
 	return &weirv1.QuotaCorrection{
-		Account: ToUsage(quota.Usage{Account: c.Account, Record: quota.Record{Terms: c.Terms}}), Units: c.Units, Markers: c.Markers,
+		Account: ToUsage(quota.Usage{Account: c.Account, Record: quota.Record{Terms: c.Terms}}), Units: c.Units,
+		Markers: c.Markers[:first], MoreMarkers: c.Markers[first:],
 		CheckedAtUs: toMicros(c.CheckedAt), Overflow: weirv1.QuotaOverflow(c.Overflow), Origin: weirv1.QuotaOrigin(c.Origin),
 		Uncut: c.Wanted.Uncut, Recover: c.Wanted.Recover,
 	}
@@ -158,7 +169,7 @@ func ToCorrection(c quota.Correction) *weirv1.QuotaCorrection {
 func FromCorrection(m *weirv1.QuotaCorrection) quota.Correction {
 	u := FromUsage(m.GetAccount())
 	return quota.Correction{
-		Account: u.Account, Terms: u.Record.Terms, Units: m.GetUnits(), Markers: m.GetMarkers(),
+		Account: u.Account, Terms: u.Record.Terms, Units: m.GetUnits(), Markers: slices.Concat(m.GetMarkers(), m.GetMoreMarkers()),
 		CheckedAt: fromMicros(m.CheckedAtUs), Overflow: quota.Overflow(m.GetOverflow()), Origin: quota.Origin(m.GetOrigin()),
 		Wanted: mark.Wanted{Uncut: m.GetUncut(), Recover: m.GetRecover()},
 	}

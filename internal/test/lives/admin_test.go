@@ -27,6 +27,7 @@ func (c catalog) document() string {
 		default:
 			full := c.calendar.under(c.calendar)
 			fmt.Fprintf(&text, ", match: {plan: %s}, period: %s, timeZone: %s", o.plan, full.period, full.zone)
+			text.WriteString(", bill: [2xx, 3xx, 404]")
 			if full.day != 0 {
 				fmt.Fprintf(&text, ", resetDay: %d", full.day)
 			}

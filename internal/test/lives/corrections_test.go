@@ -12,7 +12,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
-	rpcnode "github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -26,10 +25,22 @@ type correction struct {
 	region, id string
 	// repeat is set by repeatCorrection.
 	repeat bool
+	// end makes it a Finish that says how the request was answered.
+	end *answer
 }
 
-// byFinish selects a third of the corrections, without a draw that would change the life. Their repeats are a Settle or Refund.
-func (c correction) byFinish() bool { return c.id != "" && !c.repeat && (c.cost+c.trueCost)%3 == 0 }
+func (c correction) extras() extras {
+	if c.end != nil {
+		return c.end.extras(c.cost, c.trueCost)
+	}
+	return extras{calls: c.trueCost - c.cost, trial: c.trueCost - c.cost, skipsClosed: c.byFinish()}
+}
+
+// byFinish selects a third of the corrections, without a draw that would change the life. Their repeats are a Settle or Refund,
+// unless they have an answer.
+func (c correction) byFinish() bool {
+	return c.end != nil || (c.id != "" && !c.repeat && (c.cost+c.trueCost)%3 == 0)
+}
 
 func (c correction) String() string {
 	verb := fmt.Sprintf("settles %d to %d", c.cost, c.trueCost)
@@ -38,6 +49,9 @@ func (c correction) String() string {
 	}
 	if c.quotasOnly {
 		verb += " to quotas only"
+	}
+	if c.end != nil {
+		verb += fmt.Sprintf(" with %+v", *c.end)
 	}
 	if c.byFinish() {
 		verb += " by Finish"
@@ -96,8 +110,11 @@ func (l *life) sendFinish(n rpc.Limiter, c correction, check *weirv1.FinishedChe
 	if c.refund && c.quotasOnly {
 		check.Refund = weirv1.RefundScope_REFUND_SCOPE_QUOTAS
 	}
+	if c.end != nil {
+		check = l.withAnswer(check, c.end)
+	}
 
-	response, err := rpcnode.Service{Limiter: n}.Finish(l.t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
+	response, err := n.Finish(l.t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +145,7 @@ func (l *life) planOf(c correction) string {
 func (l *life) awaitCharges(all []correction) {
 	var returned int64
 	for _, c := range all {
-		returned += c.cost - c.trueCost
+		returned -= min(c.extras().calls, c.extras().trial)
 	}
 
 	c := all[0]
@@ -168,7 +185,7 @@ func (l *life) correct(all ...correction) {
 	for i, c := range all {
 		if c.id == "" || !slices.ContainsFunc(all[:i], func(other correction) bool { return other.id == c.id }) {
 			var want map[string]int64
-			want, accepted = l.oracle.correct(c.sale, l.planOf(c), c.by, c.trueCost-c.cost, now)
+			want, accepted = l.oracle.correct(c.sale, l.planOf(c), c.by, c.extras(), now)
 			for meter, units := range want {
 				surplus[meter] -= units
 			}

@@ -62,7 +62,7 @@ func (l *life) correctAcrossOutage(c correction, down string, later ...call) {
 	now := time.Now()
 	_, err := l.sendCorrection(c)
 	l.must(err)
-	l.oracle.correct(c.sale, l.planOf(c), c.by, c.trueCost-c.cost, now)
+	l.oracle.correct(c.sale, l.planOf(c), c.by, c.extras(), now)
 	for _, check := range later {
 		time.Sleep(syncTime)
 		l.checkNow(check)

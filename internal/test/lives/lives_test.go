@@ -84,9 +84,12 @@ func play(t *testing.T, seed uint64, steps []uint64) (failure string) {
 			if p.Rand = rand.New(rand.NewPCG(seed, step)); l.difference == "" {
 				p.step()
 			}
-			// As one of the operations, this would change the lives of TestRareLives.
+			// As operations, these would change the lives of TestRareLives.
 			if seed%5 == 0 && p.oneIn(5) && l.difference == "" {
 				p.someEarlierUsage()
+			}
+			if seed%5 < 2 && p.oneIn(4) && l.difference == "" {
+				p.someEnding()
 			}
 		}
 		if seed%3 == 0 && l.difference == "" {

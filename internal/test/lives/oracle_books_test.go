@@ -332,16 +332,28 @@ const (
 	byNothing proof = "by attributes"
 )
 
-// correct charges extra units, or returns negative ones, and returns the change of each meter.
-// It refuses the whole correction if a period has closed.
-func (o *oracle) correct(s sale, plan string, by proof, extra int64, now time.Time) (changes map[string]int64, ok bool) {
+// extras are the units that a correction charges, or returns if negative. The credits follow calls.
+type extras struct {
+	calls, trial int64
+	// skipsClosed has a closed period left out, as Finish does. Otherwise it has the whole correction refused.
+	skipsClosed bool
+}
+
+// correct returns the change of each meter.
+func (o *oracle) correct(s sale, plan string, by proof, e extras, now time.Time) (changes map[string]int64, ok bool) {
 	at, checkedAt := s.at, s.at
 	if by == byNothing {
 		at, checkedAt = now, time.Time{}
 	}
 	calls, credits, trial := o.account(callsMeter, s.tenant, at), o.account(creditsMeter, s.tenant, at), o.account(trialMeter, s.tenant, at)
-	if calls.period.closedAt(now) || s.route == shadowRoute && trial.period.closedAt(now) {
+	callsClosed := calls.period.closedAt(now)
+	trialClosed := s.route == shadowRoute && trial.period.closedAt(now)
+	if (callsClosed || trialClosed) && !e.skipsClosed {
 		return nil, false
+	}
+	extra := e.calls
+	if callsClosed {
+		extra = 0
 	}
 	changes = map[string]int64{}
 	change := func(a *account, t terms, units int64) {
@@ -377,8 +389,8 @@ func (o *oracle) correct(s sale, plan string, by proof, extra int64, now time.Ti
 	}
 	change(calls, t, extra-toCredits)
 	change(credits, terms{o.term(s.tenant, "credits", now)}, toCredits)
-	if s.route == shadowRoute {
-		change(trial, terms{o.term(s.tenant, "trial", now)}, extra)
+	if s.route == shadowRoute && !trialClosed {
+		change(trial, terms{o.term(s.tenant, "trial", now)}, e.trial)
 	}
 	return changes, true
 }

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records/corrections"
 )
 
-// Request is a Settle or a Refund. regional.Adjustment documents its fields.
+// Request is a Settle, a Refund or a Finish. regional.Adjustment documents its fields.
 type Request struct {
 	Attributes map[string]string
 	Extra      int64
@@ -23,9 +24,10 @@ type Request struct {
 	CheckedAt  time.Time
 	Receipt    string
 	QuotasOnly bool
+	Ending     *ending.Ending
 }
 
-// extra returns the units to charge to a policy. They are negative for units to give back.
+// extra returns the units that a Settle or Refund charges to a policy. They are negative for units to give back.
 func (r *Request) extra(p *quota.Policy) int64 {
 	if p.Unit != "" {
 		return r.Extras[p.Unit]
@@ -33,18 +35,37 @@ func (r *Request) extra(p *quota.Policy) int64 {
 	return r.Extra
 }
 
+func (r *Request) quotaExtra(p *quota.Policy) int64 {
+	if r.Ending != nil {
+		return r.Ending.QuotaExtra(p)
+	}
+	return r.extra(p)
+}
+
+func (r *Request) rateLimitExtra(p *quota.Policy) int64 {
+	if r.Ending != nil {
+		return r.Ending.RateLimitExtra(r.extra(p))
+	}
+	return r.extra(p)
+}
+
+func (r *Request) hasTicket() bool { return r.Ending != nil && r.Ending.Ticket }
+
 // Result is the effect of a Request on one limit. regional.Correction documents its fields.
 type Result struct {
 	Policy   *quota.Policy
 	Extra    float64
 	Repeated bool
 	Held     bool
+	Skipped  bool
 }
 
 // Targets are the limits that the check behind a Request has charged.
 type Targets struct {
 	RateLimits []*Limit
 	Meters     []Meter
+	// Gone are the meters of the receipt that no quota counts on any more. Only Finish goes on without them.
+	Gone []string
 	// CheckedIn is the region that admitted the check. It is empty without a receipt.
 	CheckedIn string
 }
@@ -58,19 +79,30 @@ type Step struct {
 // Plan validates a request, and returns its steps by policy id. It changes no limit.
 func (a *Adjuster) Plan(r *Request, t Targets) (steps []Step, err error) {
 	for _, m := range t.Meters {
-		if err := m.checkPeriods(r); err != nil {
-			return nil, err
-		}
-		if r.extra(m.Quota.Policy) != 0 {
+		final := m.checkPeriods(r)
+		changes := r.quotaExtra(m.Quota.Policy) != 0
+		switch {
+		case final != nil && r.Ending == nil:
+			return nil, final
+		case final != nil && changes: // an hourly quota must not lose the monthly bill
+			steps = append(steps, unchanged(Result{Policy: m.Quota.Policy, Skipped: true}))
+		case changes, r.Ending != nil && r.Ending.Decides(m.Quota.Policy):
 			steps = append(steps, Step{m.Quota, func(ctx context.Context) ([]Result, error) {
-				return a.correctMeter(ctx, &m, r)
+				return a.finishMeter(ctx, &m, r)
 			}})
 		}
 	}
+	for _, meter := range t.Gone {
+		steps = append(steps, unchanged(Result{Policy: &quota.Policy{ID: meter}, Skipped: true}))
+	}
 
 	for _, l := range t.RateLimits {
-		// A sliding log counts requests and not their costs, so a Settle leaves it alone.
-		if !r.QuotasOnly && r.extra(l.Policy) != 0 && (l.Kind == Bucket || r.Refund) {
+		switch {
+		case r.QuotasOnly, r.extra(l.Policy) == 0:
+		case l.Kind != Bucket && !r.Refund: // a sliding log counts requests and not their costs
+		case r.rateLimitExtra(l.Policy) == 0:
+			steps = append(steps, unchanged(Result{Policy: l.Policy}))
+		default:
 			steps = append(steps, Step{l, func(ctx context.Context) ([]Result, error) {
 				result, err := a.correctRateLimit(ctx, l, r, t.CheckedIn)
 				return []Result{result}, err
@@ -80,6 +112,13 @@ func (a *Adjuster) Plan(r *Request, t Targets) (steps []Step, err error) {
 
 	slices.SortStableFunc(steps, func(x, y Step) int { return cmp.Compare(x.limit.Policy.ID, y.limit.Policy.ID) })
 	return steps, nil
+}
+
+// unchanged is a step that only reports a result.
+func unchanged(result Result) Step {
+	l := &Limit{}
+	l.Policy = result.Policy
+	return Step{l, func(context.Context) ([]Result, error) { return []Result{result}, nil }}
 }
 
 // Apply runs all steps, even if some fail or the caller leaves: stopping halfway would lose tokens.

@@ -7,20 +7,63 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// marker returns the entry that records a request's id beside a limit. A store takes it only once.
+// marker returns the entry that records a request's id beside a rate limit. A store takes it only once.
 func (r *Request) marker(l *Limit) quota.Entry {
-	return quota.Entry{Key: r.markerKey(l.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
+	if r.hasTicket() {
+		return markerEntry(r.markerKey(l.Key, false), ending.TicketLife)
+	}
+	return markerEntry(r.markerKey(l.Key, r.Refund), quota.CorrectionMemory)
 }
 
-func (r *Request) markerKey(key string) string {
-	return quota.RequestEntry(key, fmt.Sprintf("%s %t %s", key, r.Refund, r.ID)).Key + "#adjusted"
+func markerEntry(key string, memory time.Duration) quota.Entry {
+	return quota.Entry{Key: key, Capacity: 1, Window: memory, Cost: 1, Member: rand.Text()}
+}
+
+// markerKey differs between a Settle and a Refund, which may share an id.
+func (r *Request) markerKey(key string, refund bool) string {
+	return quota.RequestEntry(key, fmt.Sprintf("%s %t %s", key, refund, r.ID)).Key + "#adjusted"
+}
+
+func (r *Request) ticketKey(key string) string {
+	return quota.RequestEntry(key, key+" "+r.ID).Key + ending.TicketMarker
+}
+
+// quotaMarkers returns quota.Correction.Markers. A request ends once, so of all calls of Finish only the first counts.
+func (r *Request) quotaMarkers(l *Limit) []string {
+	refund := r.Refund || (r.Ending != nil && r.Ending.ActsAsRefund())
+	markers := []string{r.markerKey(l.Key, refund)}
+
+	// Without the time of the check, an earlier call with this id may have corrected the last period.
+	account := &l.Entry.Quota.Account
+	if r.CheckedAt.IsZero() && !account.Start.IsZero() && time.Since(account.Start) < quota.CorrectionMemory {
+		lastKey := strings.TrimSuffix(l.Key, account.Period) + l.PeriodAt(account.Start.Add(-time.Second)).Label
+		markers = append(markers, r.markerKey(lastKey, refund))
+	}
+
+	switch {
+	case r.hasTicket():
+		return []string{r.ticketKey(l.Key), markers[0], r.markerKey(l.Key, !refund)}
+	case r.Ending != nil:
+		return append(markers, r.markerKey(l.Key, !refund), r.ticketKey(l.Key))
+	}
+	return markers
+}
+
+// rememberTicket stores the marker of a ticket's call that has changed nothing in a quota, and reports whether it was there.
+// A failure only lets a later call with other costs count.
+func (a *Adjuster) rememberTicket(ctx context.Context, l *Limit, r *Request) (seen bool) {
+	marker := markerEntry(r.ticketKey(l.Key), ending.TicketLife)
+	seen, _ = a.placeMarker(ctx, marker, a.Self.Regions(), cluster.PeerTimeout(l.Policy))
+	return seen
 }
 
 // change corrects one limit, and returns the extra units charged. Its error wraps
@@ -77,7 +120,7 @@ func (a *Adjuster) copyMarker(ctx context.Context, marker quota.Entry, regions [
 	known := make([]bool, len(regions))
 	background.Parallel(regions, func(i int, region string) {
 		results, err := a.Stores.Take(placing, region, marker)
-		known[i] = err == nil && isOldMarker(&results[0], timeout)
+		known[i] = err == nil && isOldMarker(&marker, &results[0], timeout)
 	})
 
 	if applied != 0 && slices.Contains(known, true) {
@@ -86,8 +129,8 @@ func (a *Adjuster) copyMarker(ctx context.Context, marker quota.Entry, regions [
 }
 
 // isOldMarker reports whether a region had a marker before any call that may still be in flight.
-func isOldMarker(r *quota.Result, timeout time.Duration) bool {
-	return !r.OK && quota.CorrectionMemory-r.Wait > timeout
+func isOldMarker(marker *quota.Entry, r *quota.Result, timeout time.Duration) bool {
+	return !r.OK && marker.Window-r.Wait > timeout
 }
 
 // removeMarker frees the id of a correction that was not applied. The store that failed the
@@ -126,7 +169,7 @@ func (a *Adjuster) placeMarker(ctx context.Context, marker quota.Entry, regions 
 		return false, cluster.NotApplied(cmp.Or(errs...))
 	}
 	for i, r := range results {
-		if errs[i] == nil && ((i == first && !r[0].OK) || isOldMarker(&r[0], timeout)) {
+		if errs[i] == nil && ((i == first && !r[0].OK) || isOldMarker(&marker, &r[0], timeout)) {
 			return true, nil
 		}
 	}

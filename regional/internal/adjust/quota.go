@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/report"
@@ -72,10 +71,25 @@ func stillOpen(l *Limit, r *Request) error {
 		quota.ErrInvalid, field, account.Period, l.Policy.ID, at.UTC().Format(time.RFC3339))
 }
 
+// finishMeter is correctMeter, and has a ticket's call remembered also if the correction stores no marker for it.
+func (a *Adjuster) finishMeter(ctx context.Context, m *Meter, r *Request) ([]Result, error) {
+	if r.quotaExtra(m.Quota.Policy) == 0 {
+		return []Result{{Policy: m.Quota.Policy, Repeated: r.hasTicket() && a.rememberTicket(ctx, m.Quota, r)}}, nil
+	}
+
+	results, err := a.correctMeter(ctx, m, r)
+	// The first call may have been the proxy's, which is forgotten sooner. One that is held must not meet this marker.
+	isStoredRepeat := !slices.ContainsFunc(results, func(result Result) bool { return !result.Repeated || result.Held })
+	if err == nil && r.hasTicket() && len(results) > 0 && isStoredRepeat {
+		a.rememberTicket(ctx, m.Quota, r)
+	}
+	return results, err
+}
+
 // correctMeter corrects a quota, and then its overflow quota by the units that the first passed on.
 // The node holds a correction whose store is down.
 func (a *Adjuster) correctMeter(ctx context.Context, m *Meter, r *Request) ([]Result, error) {
-	if m.Unrecorded && r.extra(m.Quota.Policy) < 0 {
+	if m.Unrecorded && r.quotaExtra(m.Quota.Policy) < 0 {
 		return []Result{{Policy: m.Payer().Policy}}, nil
 	}
 
@@ -104,7 +118,7 @@ func resultOf(l *Limit, o corrections.Outcome) Result {
 }
 
 func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
-	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.extra(m.Quota.Policy))}
+	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.quotaExtra(m.Quota.Policy))}
 	c.Origin = m.Origin
 
 	switch returnsByReceipt := c.Units < 0 && r.Receipt != ""; {
@@ -127,15 +141,8 @@ func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
 func newCorrection(l *Limit, r *Request, units int64) quota.Correction {
 	q := l.Entry.Quota
 	c := quota.Correction{Account: q.Account, Terms: q.Terms, Units: units, CheckedAt: r.CheckedAt}
-	if r.ID == "" {
-		return c
-	}
-	c.Markers = []string{r.markerKey(l.Key)}
-
-	// Without the time of the check, an earlier call with this id may have corrected the last period.
-	if start := q.Account.Start; r.CheckedAt.IsZero() && !start.IsZero() && time.Since(start) < quota.CorrectionMemory {
-		lastKey := strings.TrimSuffix(l.Key, q.Account.Period) + l.PeriodAt(start.Add(-time.Second)).Label
-		c.Markers = append(c.Markers, r.markerKey(lastKey))
+	if r.ID != "" {
+		c.Markers = r.quotaMarkers(l)
 	}
 	return c
 }

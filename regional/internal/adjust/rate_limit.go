@@ -19,7 +19,7 @@ import (
 // the node's memory decides its checks, and so gets the correction. That excludes a bucket with a
 // maxWait, since the turns of waiting callers would change.
 func (a *Adjuster) correctRateLimit(ctx context.Context, l *Limit, r *Request, checkedIn string) (Result, error) {
-	extra := float64(r.extra(l.Policy))
+	extra := float64(r.rateLimitExtra(l.Policy))
 	if l.Window > 0 {
 		extra = -1 // a request has one entry in a sliding log, whatever its cost
 	}

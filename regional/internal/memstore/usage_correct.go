@@ -3,6 +3,7 @@ package memstore
 import (
 	"context"
 
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -22,7 +23,7 @@ func (m *Store) correctLocked(c *quota.Correction) (quota.Corrected, error) {
 	now := m.elapsedLocked()
 	for _, key := range c.Markers {
 		var marked []member
-		m.limits.edit(key, now, func(r *record) { marked = r.liveMembers(quota.CorrectionMemory, now) })
+		m.limits.edit(key, now, func(r *record) { marked = r.liveMembers(ending.Memory(key), now) })
 		if len(marked) > 0 {
 			return quota.RepeatOf(marked[0].name), nil
 		}
@@ -54,7 +55,7 @@ func (m *Store) correctLocked(c *quota.Correction) (quota.Corrected, error) {
 	}
 	m.saveLocked(u)
 	if len(c.Markers) > 0 {
-		marker := quota.Entry{Capacity: 1, Window: quota.CorrectionMemory, Member: result.Member()}
+		marker := quota.Entry{Capacity: 1, Window: ending.Memory(c.Markers[0]), Member: result.Member()}
 		m.limits.edit(c.Markers[0], now, func(r *record) { r.take(marker, &quota.Result{}, now) })
 	}
 	return result, nil

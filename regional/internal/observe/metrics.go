@@ -30,6 +30,7 @@ type Metrics struct {
 	UnknownOutcomes, Unconfirmed prometheus.Counter
 	QuotaOverdrafts, PutBack     prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
+	Skipped                      prometheus.Counter
 	Untold, Booked               prometheus.Counter
 	DroppedRepairs               prometheus.Counter
 	homeEvents                   map[home.Event]prometheus.Counter
@@ -77,6 +78,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		KnownChecks: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_customer_checks_total", Help: "Checks for which the directory knew the customer.",
+		}),
+		Skipped: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_corrections_skipped_total", Help: "Quotas that a call of Finish left unchanged, because their period was final or their meter was gone.",
 		}),
 		Unmatched: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_corrections_unmatched_total", Help: "Calls of Settle or Refund with a cost that no policy counted, so that it may be missing from a bill.",

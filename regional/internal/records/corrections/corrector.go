@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -100,7 +101,7 @@ func (cr *Corrector) correctIn(ctx context.Context, region string, c quota.Corre
 		return result, RetriableError{err}
 	}
 
-	marker := quota.Entry{Key: c.Markers[0], Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: result.Member()}
+	marker := quota.Entry{Key: c.Markers[0], Capacity: 1, Window: ending.Memory(c.Markers[0]), Cost: 1, Member: result.Member()}
 	copyMarker := func() {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -37,7 +38,7 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 		expected := returnsToRecord(c, &before.Record)
 		asks = append(asks, func() { before, err = cr.spreader.SyncAndRestore(ctx, c.Account, expected) })
 	}
-	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || cr.mayHaveLostData(&before.Copy)) {
+	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || cr.mayHaveLostData(&before.Copy, ending.Memory(c.Markers[0]))) {
 		asks = append(asks, func() { earlier = cr.findMarker(ctx, c) })
 	}
 	background.Parallel(asks, func(_ int, ask func()) { ask() })
@@ -55,10 +56,10 @@ func (cr *Corrector) nameTerms(ctx context.Context, c *quota.Correction, r *quot
 }
 
 // mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.
-func (cr *Corrector) mayHaveLostData(c *quota.Copy) bool {
+func (cr *Corrector) mayHaveLostData(c *quota.Copy, markerMemory time.Duration) bool {
 	// Lost markers would have expired by now, even by another clock.
 	began, known := copies.WriterStart(c.Version.Writer)
-	if known && time.Since(began) > 2*quota.CorrectionMemory {
+	if known && time.Since(began) > 2*markerMemory {
 		return false
 	}
 

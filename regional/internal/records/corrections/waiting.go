@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/bounded"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -96,7 +97,7 @@ func (w *waiting) repeatsLocked(c *report.Correction) bool {
 			first.doubtLocked(queue.Earliest(first.current.Doubted, c.Doubted))
 			return true
 		}
-		if at, found := w.booked.Get(marker); found && time.Since(at) < quota.CorrectionMemory {
+		if at, found := w.booked.Get(marker); found && time.Since(at) < ending.Memory(marker) {
 			return true
 		}
 	}
