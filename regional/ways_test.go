@@ -42,15 +42,16 @@ func (c counting) LendTracked(ctx context.Context, l quota.Loan, tracking quota.
 
 // offer sends 5,000 checks a second of 200 clients for ten seconds to all nodes of
 // the regions, and returns how many pass.
-func (w *world) offer(t *testing.T, regions []string) (admitted int64) {
+func (w *world) offer(t *testing.T, regions []string, seed uint64) (admitted int64) {
 	t.Helper()
 	var passed atomic.Int64
 	var wg sync.WaitGroup
-	for range 200 {
+	for client := range uint64(200) {
 		wg.Go(func() {
+			random := rand.New(rand.NewPCG(seed, client))
 			for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
-				time.Sleep(time.Duration(rand.Int64N(int64(80 * time.Millisecond))))
-				a, err := w.any(regions[rand.IntN(len(regions))]).Check(t.Context(), regional.Request{Attributes: attributes{"k": "1"}, Cost: 1})
+				time.Sleep(time.Duration(random.Int64N(int64(80 * time.Millisecond))))
+				a, err := w.any(regions[random.IntN(len(regions))]).Check(t.Context(), regional.Request{Attributes: attributes{"k": "1"}, Cost: 1})
 				assert.NoError(t, err)
 				if a.Allowed {
 					passed.Add(1)
@@ -83,19 +84,29 @@ func TestEveryWayToCountOnAHotKey(t *testing.T) {
 		t.Run(c.options+fmt.Sprint(c.regions), func(t *testing.T) {
 			policies, err := quota.Parse(fmt.Appendf(nil, "policies: [{ id: p, key: [k], capacity: 1000, refillPerSecond: 1000, onStoreFailure: local, %s }]", c.options))
 			require.NoError(t, err)
+
+			// The order of the goroutines decides when each node's lease opens, so a lease's saving is a mean of several loads.
+			loads := uint64(1)
+			if c.perCall > 1 {
+				loads = 4
+			}
 			var calls atomic.Int64
-			simtime.Test(t, func(t *testing.T) {
-				w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
-				defer w.close()
-				w.leaseAfter(busy.DefaultRun)
-				w.apply(policies...)
-				part := float64(w.offer(t, c.regions)) / 11_000
-				perCall := 50_000 / float64(calls.Load())
-				t.Logf("%.1f %% of the limit, %.1f checks for each call of a store", 100*part, perCall)
-				assert.GreaterOrEqual(t, part, c.least)
-				assert.LessOrEqual(t, part, c.most)
-				assert.GreaterOrEqual(t, perCall, c.perCall)
-			})
+			for seed := range loads {
+				simtime.Test(t, func(t *testing.T) {
+					w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
+					defer w.close()
+					w.leaseAfter(busy.DefaultRun)
+					w.apply(policies...)
+
+					part := float64(w.offer(t, c.regions, seed)) / 11_000
+					assert.GreaterOrEqual(t, part, c.least)
+					assert.LessOrEqual(t, part, c.most)
+				})
+			}
+
+			perCall := 50_000 * float64(loads) / float64(calls.Load())
+			t.Logf("%.1f checks for each call of a store", perCall)
+			assert.GreaterOrEqual(t, perCall, c.perCall)
 		})
 	}
 }
