@@ -31,6 +31,8 @@ type admission struct {
 	address *admission
 	// metadataPending says that a gRPC call has yet to get the headers of this check.
 	metadataPending atomic.Bool
+	// delivered says that a gRPC stream has sent a message, so that it is billed however it ends.
+	delivered atomic.Bool
 }
 
 func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {

@@ -150,7 +150,7 @@ func withEachVersion(t *testing.T, test func(t *testing.T, n *remoteNode, l *mid
 func reporting(l *middleware.Limiter, work func()) http.Handler {
 	return l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		work()
-		client.RequestIn(r.Context()).CorrectAtEnd(client.Correction{Units: tokens(7).Units})
+		client.RequestIn(r.Context()).Answered(client.Answer{Cost: client.Correction{Units: tokens(7).Units}})
 	}))
 }
 
@@ -320,7 +320,7 @@ func TestAnInvalidCostLosesNothingElse(t *testing.T) {
 		costs := []map[string]int64{{"tokens": 7}, {"tokens": -1}, {"\xff": 1}, {"tokens": 7}}
 		offer(40, 0, func(i int) int {
 			return get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				client.RequestIn(r.Context()).CorrectAtEnd(client.Correction{Units: costs[i%len(costs)]})
+				client.RequestIn(r.Context()).Answered(client.Answer{Cost: client.Correction{Units: costs[i%len(costs)]}})
 			})), "/stream").Code
 		})
 
@@ -334,7 +334,7 @@ func TestAFullQueueStillFreesSlots(t *testing.T) {
 	withEachVersion(t, func(t *testing.T, n *remoteNode, l *middleware.Limiter, _ bool) {
 		get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			huge := map[string]int64{strings.Repeat("x", 60<<20): 1}
-			client.RequestIn(r.Context()).CorrectAtEnd(client.Correction{Units: huge})
+			client.RequestIn(r.Context()).Answered(client.Answer{Cost: client.Correction{Units: huge}})
 		})), "/stream")
 
 		require.NoError(t, l.Flush(t.Context()))

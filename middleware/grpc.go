@@ -25,7 +25,7 @@ func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 		return nil, err
 	}
 	var res any
-	err := l.callAndRefund(r, a, func() (err error) {
+	err := l.callAndReport(r, a, func() (err error) {
 		res, err = next(l.callContext(ctx, a), req)
 		return err
 	})
@@ -41,7 +41,7 @@ func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServe
 	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
 	}
-	return l.callAndRefund(r, a, func() error { return next(server, admittedStream{s, l.callContext(s.Context(), a), a}) })
+	return l.callAndReport(r, a, func() error { return next(server, admittedStream{s, l.callContext(s.Context(), a), a}) })
 }
 
 // callContext returns the context for the handler of an admitted call.
@@ -71,7 +71,11 @@ func (s admittedStream) SendHeader(md metadata.MD) error {
 
 func (s admittedStream) SendMsg(m any) error {
 	s.admission.setMetadata(s.ctx)
-	return s.ServerStream.SendMsg(m)
+	err := s.ServerStream.SendMsg(m)
+	if err == nil {
+		s.admission.delivered.Store(true)
+	}
+	return err
 }
 
 // asRequest presents a gRPC call as the HTTP request that carried it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/model/httpfields"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 // HTTP checks each request, and adds the RateLimit fields to each response. A denied
@@ -22,7 +24,13 @@ import (
 // Requests inside a connection of h2c would pass unchecked, so next gets no offer to upgrade to it.
 // If you use h2c.NewHandler, put it around this handler.
 func (l *Limiter) HTTP(next http.Handler) http.Handler {
+	proxy, isProxy := next.(client.Proxy)
+	if isProxy {
+		l.client.ServeProxy(proxy)
+	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		began := time.Now()
 		if isHTTP2Preface(r) {
 			l.log.Warn(r.Context(), "refusing HTTP/2 without TLS, whose requests would not be counted; "+
 				"call http.Server.Protocols.SetUnencryptedHTTP2, or put h2c.NewHandler around Limiter.HTTP")
@@ -49,14 +57,16 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			r = r.WithContext(a.Attach(ctx))
 		}
 
+		needsStatus := !isProxy && (l.config.Refund != nil || a.ChargedQuota())
 		if a.HasSlots() && !l.config.WrapWriter && mayAssert(next, w) {
 			returned := a.MayOutlastResponse()
 			defer returned()
 		}
 
-		w = l.writerFor(next, w, r, a)
-		if l.config.Refund != nil {
-			l.serveAndRefund(next, w, r, a)
+		w = l.writerFor(next, w, r, a, needsStatus)
+		if needsStatus {
+			watch := &statusWatch{limiter: l, admission: a, request: r, began: began, outer: w}
+			watch.serve(next)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -1,7 +1,7 @@
 // Package middleware rate limits a Go service with Weir. Call New, then use HTTP (also
 // for Connect), or Unary and Stream for grpc-go. See docs/guides/go-services.md.
 //
-// Put a store of idempotency keys before it, so that a replay costs the client nothing.
+// It reports each response's status, so that quotas bill no server error and no replay. See docs/policies.md#what-is-billed.
 //
 // This package is the part that knows HTTP and gRPC. A request passes admit.go, which describes it as a check,
 // and then http.go or grpc.go, which run the handler. Package internal/rpc/client takes it from its check to its end.
@@ -19,6 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/finish"
 	"github.com/weirhq/weir/internal/rpc/client"
 	"github.com/weirhq/weir/internal/rpc/client/backlog"
 	"github.com/weirhq/weir/internal/rpc/client/finishes"
@@ -68,6 +69,7 @@ type Config struct {
 	// RateLimit, Retry-After and Cache-Control are already set. Callers of gRPC and Connect get their protocol's error instead.
 	Render func(http.ResponseWriter, *http.Request, headers.Problem)
 	// Refund says what to give back when the handler of an incoming request has returned, unless that called Settle or Refund.
+	// It replaces the default of quotas that have no bill field.
 	// A panic before the response counts as 500, and Unary and Stream pass the HTTP equivalent of the gRPC code.
 	// HTTP does not call it for WebSockets, gRPC and Connect streams, whose HTTP status hides their outcome.
 	// Inside Echo and Gin, a handler that writes nothing leaves the status to the router.
@@ -79,7 +81,7 @@ type Config struct {
 	// WrapWriter lets HTTP wrap a ResponseWriter of outer middleware, as it wraps that of net/http.
 	// The wrapper frees slots before the response's last byte, and keeps the RateLimit headers
 	// through a proxied 100 or 103. Handlers then reach the outer type only through Unwrap.
-	// Setting Refund implies it.
+	// Setting Refund implies it, and so does a check that charges a quota, whose bill depends on the status.
 	WrapWriter bool
 }
 
@@ -125,7 +127,7 @@ func finisherOf(node Node) finishes.Finisher {
 	case *Stream:
 		return node.finish
 	}
-	return nil
+	return finish.InProcess(node)
 }
 
 // Stats counts the checks that got no decision, and the ends of requests that no node took.

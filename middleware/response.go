@@ -1,13 +1,15 @@
 package middleware
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirhq/weir/internal/model/httpfields"
+	"github.com/weirhq/weir/internal/rpc/client"
 )
 
 // Portion is the part of a request's charge that Config.Refund or RefundPortion gives back.
@@ -29,34 +31,39 @@ func hidesErrors(contentType string) bool {
 	return strings.HasPrefix(contentType, "application/grpc") || strings.HasPrefix(contentType, "application/connect+")
 }
 
-// callAndRefund runs a gRPC handler, and applies any Config.Refund to its error.
-func (l *Limiter) callAndRefund(r *http.Request, a *admission, next func() error) error {
-	if l.config.Refund == nil {
-		return next()
-	}
+// callAndReport runs a gRPC handler, and reports its error to Config.Refund and the node.
+func (l *Limiter) callAndReport(r *http.Request, a *admission, next func() error) error {
 	ctx := r.Context()
 	code := codes.Internal // until next returns without a panic
 	defer func() {
-		if code != codes.OK && ctx.Err() != nil {
+		left := code != codes.OK && ctx.Err() != nil
+		if left {
 			code = codes.Canceled // or a client could get a stream for free by ending it
 		}
-		l.refundByStatus(ctx, r, a, cmp.Or(httpStatuses[code], http.StatusInternalServerError))
+
+		status := httpfields.StatusOfCode(int(code))
+		l.refundByStatus(ctx, r, a, status)
+		if !left && !a.delivered.Load() {
+			l.reportAnswer(a, status, false)
+		}
 	}()
+
 	err := next()
 	code = status.Code(err)
 	return err
 }
 
-// httpStatuses is the mapping of google.rpc.Code, without the codes that mean 500.
-var httpStatuses = map[codes.Code]int{
-	codes.OK: 200, codes.InvalidArgument: 400, codes.FailedPrecondition: 400, codes.OutOfRange: 400, codes.Unauthenticated: 401,
-	codes.PermissionDenied: 403, codes.NotFound: 404, codes.AlreadyExists: 409, codes.Aborted: 409, codes.ResourceExhausted: 429,
-	codes.Canceled: 499, codes.Unimplemented: 501, codes.Unavailable: 503, codes.DeadlineExceeded: 504,
+// reportAnswer ends a request with its status, which is 0 for a caller who pays anyway.
+func (l *Limiter) reportAnswer(a *admission, status int, replayed bool) {
+	if a.ChargedQuota() {
+		a.Answered(client.Answer{Status: status, Replayed: replayed, BillErrors: l.config.Refund != nil})
+		a.End()
+	}
 }
 
 // refundByStatus applies Config.Refund to a request whose handler has returned.
 func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admission, status int) {
-	if a.Response == nil || a.Corrected() {
+	if l.config.Refund == nil || a.Response == nil || a.Corrected() {
 		return
 	}
 

@@ -13,13 +13,13 @@ import (
 var rateLimitKeys = []string{"Ratelimit", "Ratelimit-Policy", "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset"}
 
 // writerFor returns the writer for the handler of an admitted request. See Config.WrapWriter.
-func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission) http.ResponseWriter {
-	asked := l.config.WrapWriter || l.config.Refund != nil
+func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission, needsStatus bool) http.ResponseWriter {
+	asked := l.config.WrapWriter || needsStatus
 	if !asked && mayAssert(next, w) {
 		return w
 	}
 
-	wrapped := len(a.Response.GetHeaders()) > 0 || a.HasSlots() || a.address != nil || l.config.Refund != nil
+	wrapped := len(a.Response.GetHeaders()) > 0 || a.HasSlots() || a.address != nil || needsStatus
 	if wrapped {
 		w = keepBodyLimit(w, r)
 	}

@@ -1,4 +1,4 @@
-# docs/runbook.md has a section for each alert. Scrape all nodes and coordinators as job "weir".
+# docs/runbook.md has a section for each alert. Scrape all nodes and coordinators as job "weir", and weir proxy as another.
 # critical: limits do not hold, or customers notice. warning: look at it today.
 # If a scrape target has a label region of its own, Prometheus renames Weir's to exported_region.
 groups:
@@ -172,6 +172,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Some admitted usage will be missing from exports"
+      - alert: WeirProxyUnbilledRequests
+        expr: sum by (cause) (increase(weir_proxy_unbilled_requests_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "weir proxy has served requests that may be missing from bills; the cause is {{ $labels.cause }}"
       - alert: WeirUsageGap
         expr: max(weir_usage_gaps) > 0
         labels: { severity: warning }

@@ -394,3 +394,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, region: cloud, exported_region: eu, policy: api }
             exp_annotations: { summary: "eu: onStoreFailure decides 100% of the checks of api" }
+
+  - name: a proxy's unbilled requests raise one alert for each cause
+    interval: 1m
+    input_series:
+      - { series: 'weir_proxy_unbilled_requests_total{instance="a", cause="unanswered"}', values: 0 0 3x20 }
+      - { series: 'weir_proxy_unbilled_requests_total{instance="a", cause="expired"}', values: 0x22 }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: WeirProxyUnbilledRequests }
+      - eval_time: 3m
+        alertname: WeirProxyUnbilledRequests
+        exp_alerts:
+          - exp_labels: { severity: warning, cause: unanswered }
+            exp_annotations: { summary: "weir proxy has served requests that may be missing from bills; the cause is unanswered" }
+      - { eval_time: 15m, alertname: WeirProxyUnbilledRequests }

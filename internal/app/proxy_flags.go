@@ -22,6 +22,9 @@ import (
 // defaultAdminListen is on loopback, since a proxy may face the internet.
 const defaultAdminListen = "127.0.0.1:8001"
 
+// maxEstimate is the highest cost that a node accepts.
+const maxEstimate = 1 << 40
+
 var parameterName = regexp.MustCompile(`^[\w$-][\w$.:\[\]-]*$`)
 
 // ProxyConfig is weir proxy.
@@ -60,10 +63,12 @@ func (c *ProxyConfig) Register(f *pflag.FlagSet) {
 	f.Lookup("attribute-header").DefValue = ""
 	f.Var((*proxiesFlag)(&h.Proxies), "trusted-proxies", "addresses or CIDR networks of the gateways and load balancers whose X-Forwarded-*, Forwarded, X-Real-IP and True-Client-IP headers are believed (default: none)")
 	f.StringSliceVar(&h.Origins, "allow-origins", nil, "origins whose pages may call the app from a browser, such as https://app.example; * allows all, without cookies")
-	f.StringSliceVar(&h.ClosedRoutes, "fail-closed", nil, `routes that get 503 while no node answers, such as "POST /login", or * for all (default: requests pass uncounted)`)
+	f.StringSliceVar(&h.ClosedRoutes, "fail-closed", nil, `routes that get 503 while no node answers, such as "POST /login", or * for all (default: requests pass, and are billed later)`)
 	f.Var(quota.DurationFlag(&h.CheckTimeout, client.DefaultTimeout), "check-timeout", "how long a request waits for a node's answer before it counts as undecided; at least 400ms")
 	f.StringSliceVar(&h.SkippedRoutes, "skip-check", nil, `routes that pass without a check, unlimited and unbilled, such as "GET /healthz,GET /static/*"`)
-	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer")
+	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer; a quota's bill field wins")
+	f.StringToInt64Var(&h.Estimates, "estimate", nil, "reserve so much of a unit with each request until the app reports its cost, as `UNIT=N`; may be repeated (default: 0)")
+	f.Lookup("estimate").DefValue = ""
 
 	f.Var(quota.DurationFlag(&c.shutdownDelay, 5*time.Second), "shutdown-delay", "after SIGTERM, keep accepting requests for this time while health checks fail")
 	f.Var(quota.DurationFlag(&c.shutdownGrace, defaultShutdownGrace), "shutdown-grace", "until this time after SIGTERM, let requests and sockets finish; keep it 10s below the time to SIGKILL")
@@ -91,6 +96,11 @@ func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
 	for attribute, name := range h.AttributeHeaders {
 		if attribute == "" || !httpguts.ValidHeaderFieldName(name) {
 			return h, fmt.Errorf("--attribute-header: %q must name an attribute and one header, for example user=X-User", attribute+"="+name)
+		}
+	}
+	for unit, estimate := range h.Estimates {
+		if unit == "" || estimate < 0 || estimate > maxEstimate {
+			return h, fmt.Errorf("--estimate: %q must name a policy's unit and a number from 0 to 2^40, for example rows=100", fmt.Sprintf("%s=%d", unit, estimate))
 		}
 	}
 	if _, unnamed := h.Attributes[""]; unnamed {

@@ -21,7 +21,7 @@ const (
 
 var errTokenUntried = errors.New("asking a node whether it accepts the token")
 
-// tokenProbe stops the rollout of a proxy whose token the nodes refuse, which would count nothing.
+// tokenProbe stops the rollout of a proxy whose token the nodes refuse, which would limit nothing.
 // Once a node has accepted the token, it has no further effect: a revoked token must not take a site down.
 type tokenProbe struct {
 	node middleware.Node
@@ -54,7 +54,7 @@ func (t *tokenProbe) run(ctx context.Context) {
 		case nodes.TokenRefused(err):
 			cause := fmt.Errorf("a node refuses the token; set --token-file or WEIR_TOKEN to a token with role caller: %w", err)
 			t.notReady.Store(&cause)
-			t.log.ErrorTo(ctx, nil, "nothing is counted, and /readyz fails", cause)
+			t.log.ErrorTo(ctx, nil, "nothing is limited, and /readyz fails", cause)
 		default: // no node answers, which does not undo a refusal
 			t.notReady.CompareAndSwap(&errTokenUntried, nil)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
 )
 
 // flushDelay is how long a part of a response with a declared length may wait for the rest.
@@ -43,6 +44,7 @@ type exchangeKey struct{}
 // exchange is one request, and the app's answer to it.
 type exchange struct {
 	proxy      *Proxy
+	began      time.Time
 	peer       peer
 	attributes map[string]string
 	// upload is nil for a request without a body.
@@ -51,6 +53,9 @@ type exchange struct {
 	header http.Header
 
 	// The following are set once the request is admitted.
+	// request is nil if the check was skipped, and ticket is empty unless the app gets one.
+	request *client.Request
+	ticket  string
 	w       http.ResponseWriter
 	in      *http.Request
 	reverse httputil.ReverseProxy
@@ -59,10 +64,9 @@ type exchange struct {
 	// outlastsCaller says that the app may finish for a caller who has left, since a bill or a limit depends on it.
 	outlastsCaller atomic.Bool
 
-	outcome outcome
-	// cost holds the lines of the app's Weir-Cost.
-	cost      []string
-	corrected bool
+	outcome  outcome
+	report   report
+	finished bool
 }
 
 func exchangeIn(ctx context.Context) *exchange {
@@ -72,8 +76,12 @@ func exchangeIn(ctx context.Context) *exchange {
 
 // forward passes an admitted request to the app. Its slots are held until this returns.
 func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
-	request := client.RequestIn(r.Context()) // nil if the check was skipped
-	x.outlastsCaller.Store(request != nil && request.MustFinish())
+	x.report.status = http.StatusBadGateway
+	x.request = client.RequestIn(r.Context())
+	if x.request != nil && x.request.MustFinish() {
+		x.outlastsCaller.Store(true)
+		x.ticket = x.request.Ticket()
+	}
 
 	ctx, disconnect := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer disconnect()
@@ -92,13 +100,13 @@ func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 		Rewrite: x.rewrite, Transport: x, ModifyResponse: x.receive, ErrorHandler: x.fail, BufferPool: &buffers, ErrorLog: quiet,
 	}
 
-	defer x.correct(r.Context()) // also when ReverseProxy aborts a broken response with a panic
+	defer x.finish(r.Context()) // also when ReverseProxy aborts a broken response with a panic
 	out := r.WithContext(ctx)
 	out.Header = x.header
 	x.reverse.ServeHTTP(w, out)
 }
 
-// RoundTrip calls the app, and keeps its cost out of informational responses.
+// RoundTrip calls the app, and keeps its reports out of informational responses.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	trace := httptrace.ContextClientTrace(r.Context())
 	passOn := trace.Got1xxResponse
@@ -109,6 +117,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil
 		}
 		h.Del(costHeader)
+		h.Del(holdHeader)
 		return passOn(status, h)
 	}
 
@@ -131,12 +140,12 @@ func (x *exchange) receive(res *http.Response) error {
 		x.outcome = appError
 	}
 
-	x.takeCost(res.Header)
+	x.readHead(res)
 	if res.StatusCode == http.StatusSwitchingProtocols {
 		return nil
 	}
 	if res.ProtoMajor == 1 && res.ContentLength >= 0 { // no trailer can follow, and the slots are freed before the last byte
-		x.correct(x.in.Context())
+		x.finish(x.in.Context())
 	}
 
 	if _, typed := res.Header["Content-Type"]; !typed {
@@ -146,7 +155,7 @@ func (x *exchange) receive(res *http.Response) error {
 
 	_, costFollows := res.Trailer[costHeader]
 	delete(res.Trailer, costHeader)
-	if costFollows && client.RequestIn(x.in.Context()) != nil { // rate limits are charged a cost too
+	if costFollows && x.request != nil { // rate limits are charged a cost too
 		x.outlastsCaller.Store(true)
 	}
 	if len(res.Trailer) > 0 {
@@ -173,6 +182,7 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	unreachable := op != nil && op.Op == "dial" && !errors.Is(err, context.Canceled)
 	if x.callerLeft() && !unreachable {
 		x.outcome = abandoned
+		x.report.callerPays = true
 		if x.upload == nil || x.upload.complete.Load() { // a caller that has closed only its half must not read that nothing ran
 			panic(http.ErrAbortHandler) //nolint:forbidigo // this asks net/http to drop the connection
 		}
@@ -181,6 +191,7 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	}
 
 	x.outcome = noAnswer
+	x.report = report{status: http.StatusBadGateway}
 	x.proxy.log.Warn(x.in.Context(), "the app did not answer; check --app, and that the app is running", "app", x.proxy.config.App.String(), "error", err)
 	headers.Problem{
 		Type: "/errors/bad-gateway", Title: "Bad gateway", Status: http.StatusBadGateway, Detail: "The service did not answer.", Code: "BAD_GATEWAY",
@@ -197,13 +208,6 @@ func (x *exchange) closeIfUploading() {
 	if x.in.ProtoMajor == 1 && x.upload != nil && !x.upload.complete.Load() {
 		x.w.Header().Set("Connection", "close")
 	}
-}
-
-func (x *exchange) takeCost(h http.Header) {
-	if lines := h[costHeader]; len(lines) > 0 {
-		x.cost = lines
-	}
-	delete(h, costHeader)
 }
 
 // upload is the body of a request. The transport reads it in a goroutine of its own.
@@ -245,23 +249,32 @@ type download struct {
 	response *http.Response
 	// costFollows says that the app has announced Weir-Cost as a trailer.
 	costFollows bool
+	delivered   bool
 }
 
 func (d *download) Read(p []byte) (int, error) {
 	n, err := d.ReadCloser.Read(p)
+	d.delivered = d.delivered || n > 0
+
 	if x := d.exchange; err != nil && !errors.Is(err, io.EOF) && !x.callerLeft() {
-		x.proxy.log.Warn(x.in.Context(), "a response of the app was cut off, and stays billed", "error", err)
+		x.proxy.log.Warn(x.in.Context(), "a response of the app was cut off", "error", err)
 	}
 	return n, err
 }
 
 // Close reads on for an announced cost if the caller has left. ReverseProxy calls it before it passes on the trailers.
 func (d *download) Close() error {
+	x := d.exchange
+	var cut error
 	if d.costFollows {
-		_, _ = io.Copy(io.Discard, d.ReadCloser) // without the trailer, the estimate stays charged
+		_, cut = io.Copy(io.Discard, d.ReadCloser)
 	}
 
 	err := d.ReadCloser.Close()
-	d.exchange.takeCost(d.response.Trailer)
+	x.readEnd(d.response, d.delivered)
+	if cut != nil && x.request != nil && !x.report.held {
+		x.proxy.metrics.unbilled[finishes.CutOff].Inc()
+		x.proxy.log.Warn(x.in.Context(), "a response ended before its Weir-Cost, so only the estimate is billed; have the app use Weir-Hold and its ticket")
+	}
 	return err
 }

@@ -6,11 +6,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
 	"github.com/weirhq/weir/middleware"
 )
 
 type metrics struct {
 	requests     map[outcome]prometheus.Counter
+	unbilled     map[finishes.Cause]prometheus.Counter
 	invalidCosts prometheus.Counter
 }
 
@@ -21,7 +23,7 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 	}, func() float64 { return float64(inFlight.Load()) })
 	with.NewCounterFunc(prometheus.CounterOpts{
 		Name: "weir_proxy_undecided_checks_total",
-		Help: "Checks of weir proxy that no node decided. Their requests passed uncounted, unless --fail-closed lists the route.",
+		Help: "Checks of weir proxy that no node decided. Their requests passed without a limit, unless --fail-closed lists the route.",
 	}, func() float64 {
 		stats := limiter.Stats()
 		return float64(stats.Shed + stats.Failed)
@@ -33,6 +35,7 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 
 	m := &metrics{
 		requests: map[outcome]prometheus.Counter{},
+		unbilled: map[finishes.Cause]prometheus.Counter{},
 		invalidCosts: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_proxy_invalid_costs_total", Help: "Responses whose Weir-Cost could not be read. The estimate stayed charged.",
 		}),
@@ -45,6 +48,14 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 	}, []string{"outcome"})
 	for _, o := range []outcome{served, appError, noAnswer, abandoned, notForwarded} {
 		m.requests[o] = requests.WithLabelValues(string(o))
+	}
+
+	unbilled := with.NewCounterVec(prometheus.CounterOpts{
+		Name: "weir_proxy_unbilled_requests_total",
+		Help: "Requests that weir proxy served, and that may be missing from a bill in whole or in part. The runbook explains each cause.",
+	}, []string{"cause"})
+	for _, cause := range finishes.Causes {
+		m.unbilled[cause] = unbilled.WithLabelValues(string(cause))
 	}
 	return m
 }

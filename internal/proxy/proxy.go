@@ -5,7 +5,7 @@
 // The transport chooses its connection to the app, and sends it again where that is safe (transport.go).
 // When the caller hangs up, the call to the app ends only if no bill or slot depends on it. The app may go on
 // working, so the caller could otherwise exceed a concurrency limit, and avoid a cost that is reported afterwards.
-// Refunds and reported costs join the message that ends the request (corrections.go).
+// The answer's status and reported cost join the message that ends the request (report.go).
 package proxy
 
 import (
@@ -51,8 +51,10 @@ type Config struct {
 	ClosedRoutes []string
 	// SkippedRoutes are patterns of the routes to forward without a check.
 	SkippedRoutes []string
-	// BillErrors turns off the refund of requests that the app has failed.
+	// BillErrors makes quotas without the field bill charge the requests that the app has failed.
 	BillErrors bool
+	// Estimates are reserved by unit with every check.
+	Estimates map[string]int64
 }
 
 // Proxy limits the requests to one app.
@@ -100,9 +102,10 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 	limiter := middleware.New(middleware.Config{
 		Node: c.Node, CheckTimeout: c.CheckTimeout, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
 		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
+		Cost:     func(*http.Request) middleware.Cost { return middleware.Cost{Units: c.Estimates} },
 	})
 
-	limited := limiter.HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { exchangeIn(r.Context()).forward(w, r) }))
+	limited := limiter.HTTP(admitted{p})
 	p.chain, err = middleware.AllowOrigins(p.screen(limited), c.Origins...)
 	if err != nil {
 		return nil, fmt.Errorf("--allow-origins: %w", err)
@@ -128,7 +131,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.inFlight.Add(1)
 	defer p.inFlight.Add(-1)
 
-	x := &exchange{proxy: p, peer: p.peerOf(r), attributes: p.config.Attributes, outcome: notForwarded}
+	x := &exchange{proxy: p, began: time.Now(), peer: p.peerOf(r), attributes: p.config.Attributes, outcome: notForwarded}
 	defer func() { p.metrics.requests[x.outcome].Inc() }()
 
 	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))

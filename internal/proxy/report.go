@@ -1,45 +1,140 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
 )
 
-// costHeader is the header or trailer in which the app reports what a request has cost.
-const costHeader = "Weir-Cost"
+const (
+	// costHeader is the header or trailer in which the app reports what a request has cost.
+	costHeader = "Weir-Cost"
+	// With ticketHeader, the app can finish a request itself. It answers with holdHeader if it will.
+	ticketHeader = "Weir-Ticket"
+	holdHeader   = "Weir-Hold"
+)
 
-// correct refunds a request that the app has failed, or charges the cost that it has reported.
-// The message leaves with the release of the request's slots, if that is still to come. Later calls do nothing.
-func (x *exchange) correct(ctx context.Context) {
-	request := client.RequestIn(ctx)
-	if request == nil || x.corrected {
+// admitted is the handler of the requests that the middleware lets pass. It is a client.Proxy.
+type admitted struct{ proxy *Proxy }
+
+func (a admitted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if warnings := client.RequestIn(r.Context()).Response.GetWarnings(); len(warnings) > 0 && len(a.proxy.config.Estimates) > 0 {
+		a.proxy.log.Warn(r.Context(), "a part of --estimate is not reserved", "cause", warnings[0])
+	}
+	exchangeIn(r.Context()).forward(w, r)
+}
+
+// Unbilled counts a request that stays unbilled.
+func (a admitted) Unbilled(cause finishes.Cause) { a.proxy.metrics.unbilled[cause].Inc() }
+
+// report is what the app's answer says about the bill.
+type report struct {
+	// status is 502 until the app answers.
+	status   int
+	replayed bool
+	// held says that the app will finish the request with its ticket.
+	held bool
+	// cost holds the lines of Weir-Cost.
+	cost []string
+	// callerPays says that the status has no effect on the bill.
+	callerPays bool
+}
+
+// readHead takes the head of the app's answer, and removes the headers that are meant for the proxy.
+func (x *exchange) readHead(res *http.Response) {
+	r := &x.report
+	r.status = res.StatusCode
+	r.replayed = httpfields.Replayed(res.Header)
+	r.callerPays = x.callerLeft()
+	if res.StatusCode == http.StatusOK && httpfields.IsGRPC(res.Header) {
+		r.status = cmp.Or(httpfields.GRPCStatus(res.Header), r.status)
+	}
+
+	asked := strings.EqualFold(res.Header.Get(holdHeader), "true")
+	r.held = asked && x.ticket != "" && !r.replayed && r.status < http.StatusBadRequest
+	delete(res.Header, holdHeader)
+	r.takeCost(res.Header)
+
+	if r.held {
+		x.request.HandOver()
+	}
+}
+
+// readEnd takes the end of a body. A gRPC call that has delivered no message counts by the code in its trailer.
+func (x *exchange) readEnd(res *http.Response, delivered bool) {
+	r := &x.report
+	r.takeCost(res.Trailer)
+
+	if !delivered && r.status == http.StatusOK && httpfields.IsGRPC(res.Header) {
+		r.status = cmp.Or(httpfields.GRPCStatus(res.Trailer), httpfields.GRPCStatus(res.Header), http.StatusBadGateway)
+		r.callerPays = x.callerLeft()
+	}
+}
+
+func (r *report) takeCost(h http.Header) {
+	if lines := h[costHeader]; len(lines) > 0 {
+		r.cost = lines
+	}
+	delete(h, costHeader)
+}
+
+// finish tells the client how the request was answered. The message leaves with the release
+// of the request's slots, if that is still to come. Later calls do nothing.
+func (x *exchange) finish(ctx context.Context) {
+	if x.request == nil || x.finished {
 		return
 	}
-	x.corrected = true
+	x.finished = true
 
-	failed := x.outcome == appError || x.outcome == noAnswer
-	if failed && !x.proxy.config.BillErrors {
-		request.CorrectAtEnd(client.Correction{Refund: weirv1.RefundScope_REFUND_SCOPE_QUOTAS})
-		return
+	r := &x.report
+	answer := client.Answer{Status: r.status, Replayed: r.replayed, BillErrors: x.proxy.config.BillErrors, Cost: x.reportedCost(ctx)}
+	failed := r.status >= http.StatusBadRequest
+	if r.callerPays || (failed && httpfields.TimedOut(x.header, x.began)) {
+		answer.Status = 0
+		if failed { // without the status, the node would lower the rate limits
+			x.dropCostsBelowEstimates(&answer.Cost)
+		}
 	}
-	if len(x.cost) == 0 {
-		return
+	x.request.Answered(answer)
+}
+
+func (x *exchange) dropCostsBelowEstimates(cost *client.Correction) {
+	if cost.Plain != nil && *cost.Plain == 0 {
+		cost.Plain = nil
+	}
+	for unit, used := range cost.Units {
+		for name, estimate := range x.proxy.config.Estimates {
+			if strings.EqualFold(name, unit) && used < estimate {
+				delete(cost.Units, unit)
+			}
+		}
+	}
+}
+
+func (x *exchange) reportedCost(ctx context.Context) client.Correction {
+	if len(x.report.cost) == 0 {
+		return client.Correction{}
 	}
 
-	text := strings.Join(x.cost, ",")
+	text := strings.Join(x.report.cost, ",")
 	cost, err := parseCost(text)
+	if x.report.held {
+		err = fmt.Errorf("it cannot be combined with %s; send the cost with the ticket", holdHeader)
+	}
 	if err != nil {
 		x.proxy.metrics.invalidCosts.Inc()
+		x.proxy.metrics.unbilled[finishes.Invalid].Inc()
 		x.proxy.log.Warn(ctx, "the app's Weir-Cost is invalid, so the estimate stays charged; write 5, or tokens=1200, or both with a comma",
 			"value", fmt.Sprintf("%.100s", text), "error", err)
-		return
+		return client.Correction{}
 	}
-	request.CorrectAtEnd(cost)
+	return cost
 }
 
 // parseCost reads a list such as "5, tokens=1200".

@@ -124,6 +124,9 @@ func (g guardedHeaders) cleanTrailer(trailer http.Header) {
 func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	r.Out.URL = target(x.proxy.app.dialer, r.In.URL)
 	x.peer.setForwarding(r.Out.Header, r.In)
+	if x.ticket != "" {
+		r.Out.Header[ticketHeader] = []string{x.ticket}
+	}
 	propagation.TraceContext{}.Inject(r.Out.Context(), propagation.HeaderCarrier(r.Out.Header)) // only while tracing is on
 
 	// The server fills in this map at the end of the body, so a copy would stay empty.

@@ -37,6 +37,8 @@ policies:
   - { <<: *common, id: slots, algorithm: concurrency, limit: 2, lease: 1h }
   - { id: flood, match: { plan: flood }, key: apiKey, limit: 30/day, onStoreFailure: closed }
   - { id: metered, match: { plan: metered }, key: apiKey, algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed }
+  - { id: sold, match: { plan: sold }, key: apiKey, algorithm: quota, period: lifetime, limit: 1000, bill: [2xx, 3xx], onStoreFailure: closed }
+  - { id: streamed, match: { plan: streamed }, key: apiKey, unit: tokens, algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed }
   - { id: slotted, match: { plan: slotted }, key: apiKey, algorithm: concurrency, limit: 2, lease: 1h, onStoreFailure: closed }
   - { id: weighed, match: { plan: weighed }, key: apiKey, unit: tokens, limit: 30/day, onStoreFailure: closed }
   - { id: user, match: { plan: pro }, key: user, limit: 30/day, onStoreFailure: closed }`

@@ -5,7 +5,7 @@
 //  2. It sends the check (package nodes), and waits for the answer.
 //  3. If the check lost against a request that was just ending, it sends it once more (second_check.go).
 //  4. The Request renews its slots while the handler runs (request.go).
-//  5. Request.End puts one message with the slots and any correction into a queue (package finishes).
+//  5. Request.End puts one message with the slots and the answer (answer.go) into a queue (package finishes).
 package client
 
 import (
@@ -66,6 +66,15 @@ func New(node Node, finisher finishes.Finisher, timeout time.Duration) *Client {
 	return c
 }
 
+// Proxy is the handler that weir proxy gives to the middleware. It calls Request.Answered itself.
+type Proxy interface {
+	// Unbilled counts a request that stays unbilled. It must not block.
+	Unbilled(finishes.Cause)
+}
+
+// ServeProxy makes the client keep the requests that are served without a decision. It must precede the first check.
+func (c *Client) ServeProxy(p Proxy) { c.finishes.ServeProxy(p.Unbilled) }
+
 // Stats returns the counts since New.
 func (c *Client) Stats() Stats {
 	return Stats{Shed: c.shed.Load(), Failed: c.failed.Load(), Refused: c.refused.Load(), Lost: c.finishes.Lost()}
@@ -93,18 +102,24 @@ func (c *Client) Admit(ctx context.Context, check *weirv1.CheckRequest) (*Reques
 func (c *Client) checkInTurn(ctx context.Context, check *weirv1.CheckRequest) (*Request, error) {
 	if err := c.backlog.Enter(ctx, callerOf(check)); err != nil {
 		c.countUnsent(ctx, err)
-		return c.Track(ctx, check, nil), err
+		return c.undecided(ctx, check, true), err
 	}
 
 	res, err := c.send(ctx, check, func() (*weirv1.CheckResponse, error) { return nodes.Check(ctx, c.node, check, c.timeout) })
 	if err != nil {
-		r := c.Track(ctx, check, nil)
-		if !errors.Is(err, backlog.ErrOverloaded) && !nodes.Uncharged(err) {
-			r.slots = maybeHeld
-		}
-		return r, err
+		return c.undecided(ctx, check, errors.Is(err, backlog.ErrOverloaded) || nodes.Uncharged(err)), err
 	}
 	return c.Track(ctx, check, res), nil
+}
+
+func (c *Client) undecided(ctx context.Context, check *weirv1.CheckRequest, uncharged bool) *Request {
+	r := c.Track(ctx, check, nil)
+	r.undecidedAt = time.Now()
+	r.uncharged = uncharged
+	if !uncharged {
+		r.slots = maybeHeld
+	}
+	return r
 }
 
 // Check is middleware.Limiter.Check.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -33,13 +34,6 @@ func (r *Request) Corrected() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.correction != nil
-}
-
-// CorrectAtEnd has the next call of End send a correction, for which nobody waits.
-func (r *Request) CorrectAtEnd(c Correction) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.atEnd = &c
 }
 
 // Correct sends a correction, and waits for its outcome. The request keeps its slots.
@@ -88,7 +82,12 @@ func (r *Request) beginCorrection(c Correction, complete func(*finishes.Item)) (
 	r.correction = &Correction{Refund: c.Refund, Plain: cloneCost(c.Plain), Units: maps.Clone(c.Units)}
 	r.repeatable = false
 
+	if r.afterCorrection == nil {
+		r.afterCorrection = &finishes.Sequel{}
+	}
+
 	item := r.itemLocked(&c)
+	item.Sequel = r.afterCorrection
 	if item.Check != nil {
 		complete(&item)
 	}
@@ -118,22 +117,26 @@ func (r *Request) sendAndWait(ctx context.Context, item finishes.Item) error {
 	}
 }
 
-// itemLocked returns the item for a correction. It has no Check if c is nil, or could change nothing.
+// itemLocked returns the item for a correction. It has no Check if c could change nothing.
 func (r *Request) itemLocked(c *Correction) finishes.Item {
-	if c == nil || !r.changes(c) {
+	if !r.changes(c) {
 		return finishes.Item{}
 	}
 
-	m := &weirv1.FinishedCheck{
+	m := r.message(c)
+	if r.Response == nil {
+		lowerEstimates(m)
+	}
+	return finishes.Item{Check: m, Gather: !r.decides(c)}
+}
+
+func (r *Request) message(c *Correction) *weirv1.FinishedCheck {
+	return &weirv1.FinishedCheck{
 		Attributes: r.Check.GetAttributes(), RequestId: r.Check.GetHolder(),
 		Receipt: r.Response.GetReceipt(), CheckedAtMs: r.Response.GetCheckedAtMs(),
 		Estimate: cloneCost(r.Check.Cost), Estimates: maps.Clone(r.Check.GetCosts()),
 		Cost: cloneCost(c.Plain), Costs: maps.Clone(c.Units), Refund: c.Refund,
 	}
-	if r.Response == nil {
-		lowerEstimates(m)
-	}
-	return finishes.Item{Check: m, Gather: !slices.ContainsFunc(r.Response.GetDecisions(), c.mayDecide)}
 }
 
 func (r *Request) changes(c *Correction) bool {
@@ -152,11 +155,17 @@ func lowerEstimates(m *weirv1.FinishedCheck) {
 	if m.Cost != nil {
 		m.Estimate = new(min(*cmp.Or(m.Estimate, new(int64(1))), m.GetCost()))
 	}
-	for unit, cost := range m.GetCosts() {
-		if estimate, ok := m.GetEstimates()[unit]; ok && estimate > cost {
-			m.Estimates[unit] = cost
+	for name, estimate := range m.GetEstimates() {
+		for unit, cost := range m.GetCosts() {
+			if strings.EqualFold(name, unit) && cost < estimate {
+				m.Estimates[name] = cost
+			}
 		}
 	}
+}
+
+func (r *Request) decides(c *Correction) bool {
+	return slices.ContainsFunc(r.Response.GetDecisions(), c.mayDecide)
 }
 
 // mayDecide reports whether the correction changes a limit that is so near its end that the caller's next requests depend on it.

@@ -28,13 +28,16 @@ type lateRefunds struct {
 // kindOf is the same for checks with the same attributes.
 func kindOf(check *weirv1.CheckRequest) string { return fmt.Sprintf("%q", check.GetAttributes()) }
 
-func usedUp(d *weirv1.Decision) bool {
-	return d.GetRemaining() == 0 && !d.GetUnlimited() && !d.GetShadow() && !countsSlots(d)
+// tookTheLast reports whether a check has left nothing of a limit that a refund can restore.
+func tookTheLast(res *weirv1.CheckResponse) bool {
+	return slices.ContainsFunc(res.GetDecisions(), func(d *weirv1.Decision) bool {
+		return d.GetRemaining() == 0 && !d.GetUnlimited() && !d.GetShadow() && !countsSlots(d)
+	})
 }
 
 // add tracks a request until the result is called.
 func (r *lateRefunds) add(check *weirv1.CheckRequest, res *weirv1.CheckResponse) (done func()) {
-	if !slices.ContainsFunc(res.GetDecisions(), usedUp) {
+	if !tookTheLast(res) {
 		return func() {}
 	}
 	kind := kindOf(check)

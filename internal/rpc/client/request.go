@@ -26,7 +26,8 @@ type slotState int
 const (
 	noSlots slotState = iota // it took none, or their release is queued
 	held
-	maybeHeld // its check was sent, and got no answer
+	maybeHeld  // its check was sent, and got no answer
+	handedOver // the app frees them
 )
 
 // Request is a checked request until its end. Its methods may run concurrently.
@@ -39,16 +40,21 @@ type Request struct {
 	ctx    context.Context //nolint:containedctx // End sends it with the release
 	// freed is closed when the release has ended. It is nil unless the request was given slots.
 	freed chan struct{}
+	// undecidedAt is the time of a check without a decision, and uncharged says that no node can have charged it.
+	undecidedAt time.Time
+	uncharged   bool
 
 	mu      sync.Mutex
 	slots   slotState
 	renewal *time.Timer
-	// atEnd is the correction that the next End sends.
-	atEnd *Correction
+	// atEnd is what the next End sends. It may have no Check.
+	atEnd finishes.Item
 	// correction is that of Correct, unless the queue has given it up.
 	correction *Correction
 	// repeatable says that its caller got an error, while the queue goes on trying.
 	repeatable bool
+	// afterCorrection is set with correction.
+	afterCorrection *finishes.Sequel
 }
 
 // Track returns the request of a check, and renews any slots until its end. res is nil without a decision.
@@ -91,21 +97,22 @@ func (r *Request) MustFinish() bool {
 	return r.Response == nil || r.HasSlots() || slices.ContainsFunc(r.Response.GetDecisions(), counted)
 }
 
-// End frees the request's slots, and sends any correction of CorrectAtEnd with them. It is safe to repeat.
+// End frees the request's slots, and sends any answer with them. It is safe to repeat.
 // It waits briefly for the slots, so that the caller's next request finds them free.
 func (r *Request) End() { r.EndWithin(releaseWait) }
 
 // EndWithin is End with another wait.
 func (r *Request) EndWithin(wait time.Duration) {
 	r.mu.Lock()
-	item := r.itemLocked(r.atEnd)
-	r.atEnd = nil
+	item := r.atEnd
+	r.atEnd = finishes.Item{}
 	r.takeSlotsLocked(&item)
 	r.mu.Unlock()
 
 	if item.Check == nil {
 		return
 	}
+	r.holdNextCheck(&item)
 	r.client.finishes.Add(r.ctx, item)
 
 	if item.Freed != nil {
@@ -115,7 +122,7 @@ func (r *Request) EndWithin(wait time.Duration) {
 
 // takeSlotsLocked adds the release of the request's slots to an item, once.
 func (r *Request) takeSlotsLocked(item *finishes.Item) {
-	if r.slots == noSlots {
+	if r.slots == noSlots || r.slots == handedOver {
 		return
 	}
 
@@ -177,12 +184,12 @@ func (r *Request) afterRenewal(ctx context.Context, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if r.slots == held {
+	switch r.slots {
+	case held:
 		r.renewal.Reset(time.Until(next))
-		return
+	case noSlots: // the request has ended meanwhile. If its release came first, the renewal has taken the slots again
+		release := &weirv1.FinishedCheck{Attributes: r.Check.GetAttributes(), Holder: r.Check.GetHolder()}
+		r.client.finishes.Add(ctx, finishes.Item{Check: release})
+	case maybeHeld, handedOver:
 	}
-
-	// The request has ended meanwhile. If its release came first, the renewal has taken the slots again.
-	release := &weirv1.FinishedCheck{Attributes: r.Check.GetAttributes(), Holder: r.Check.GetHolder()}
-	r.client.finishes.Add(ctx, finishes.Item{Check: release})
 }

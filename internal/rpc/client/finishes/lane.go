@@ -22,7 +22,7 @@ const (
 	retryPause = time.Second
 )
 
-var errExpired = errors.New("no node has taken it for 5 minutes")
+var errExpired = errors.New("no node has taken it in time")
 
 // lane holds the entries of one kind. The lock of its queue guards it, and callers of its methods hold that.
 type lane struct {

@@ -4,6 +4,7 @@
 // The queue has two lanes. One takes the checks that only free slots, so that they never wait for
 // a correction, which may need other regions. Each lane sends a few batches at a time. It keeps
 // what has failed apart, and tries one batch of that each second until a node takes something.
+// Late charges wait behind the lane of corrections, in a compact form (late.go).
 //
 // No goroutine runs while the queue is empty or waits, so a Limiter needs no Close.
 package finishes
@@ -47,6 +48,14 @@ type Item struct {
 	// Corrected receives the outcome of the correction. It may be nil, and otherwise needs a buffer.
 	// After ErrQueued, the queue goes on trying.
 	Corrected chan<- error
+	// Sequel may be nil.
+	Sequel *Sequel
+}
+
+// Sequel lets a message wait until a node has taken an item's correction. The queue's lock guards it.
+type Sequel struct {
+	due  bool
+	next *entry
 }
 
 // entry is an Item in a lane.
@@ -70,7 +79,9 @@ type Queue struct {
 
 	mu                    sync.Mutex
 	releases, corrections lane
-	bytes, maxBytes       int
+	late                  lateCharges
+	// bytes is the size of the lanes. With that of late, it stays below maxBytes.
+	bytes, maxBytes int
 	// emptied is closed when the queue becomes empty. It is nil unless Flush waits for that.
 	emptied chan struct{}
 }
@@ -91,15 +102,17 @@ func (q *Queue) Behind() bool { return q.behind.Load() }
 
 // Add queues an item, and does not block. The queue owns the item's message from then on.
 func (q *Queue) Add(ctx context.Context, item Item) {
-	e := &entry{Item: item, expires: time.Now().Round(0).Add(retryFor)} // the monotonic clock stands still while a host is suspended
-	if item.Freed != nil || item.Corrected != nil {
-		e.ctx = ctx
-	}
+	e := newEntry(ctx, item)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if !q.corrections.sendsAtOnce() || q.bytes+sizeOf(e.Check) > q.maxBytes/2 { // the slots must not share a correction's wait, or its loss
+	if e.Check.GetUndecided() {
+		q.addLateLocked(ctx, e.Check)
+		return
+	}
+
+	if !q.corrections.sendsAtOnce() || q.bytes+q.late.bytes+sizeOf(e.Check) > q.maxBytes/2 { // the slots must not share a correction's wait, or its loss
 		if release := e.takeRelease(); release != nil {
 			q.addLocked(ctx, release)
 		}
@@ -107,20 +120,47 @@ func (q *Queue) Add(ctx context.Context, item Item) {
 	q.addLocked(ctx, e)
 }
 
+// AddAfter queues an item once the item that has s is applied, since the checks of a batch have no order.
+// If that one is given up, so is this.
+func (q *Queue) AddAfter(ctx context.Context, s *Sequel, item Item) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	s.next = newEntry(ctx, item)
+	q.continueLocked(ctx, s)
+}
+
+func (q *Queue) continueLocked(ctx context.Context, s *Sequel) {
+	if s.due && s.next != nil {
+		q.addLocked(ctx, s.next)
+		s.next = nil
+	}
+}
+
+func newEntry(ctx context.Context, item Item) *entry {
+	e := &entry{Item: item, expires: time.Now().Round(0).Add(retryFor)} // the monotonic clock stands still while a host is suspended
+	if item.Freed != nil || item.Corrected != nil {
+		e.ctx = ctx
+	}
+	return e
+}
+
 func (q *Queue) addLocked(ctx context.Context, e *entry) {
 	l := q.laneOf(e)
 	q.holdLocked(e)
 
-	// Corrections leave a quarter of the queue to the releases.
-	if q.bytes > q.maxBytes || (l == &q.corrections && q.bytes > q.maxBytes/4*3) {
+	if size := q.bytes + q.late.bytes; size > q.maxBytes || (l == &q.corrections && size > q.correctionBytes()) {
 		q.giveUpLocked(ctx, e, errFull)
 		return
 	}
 	l.add(e) //nolint:contextcheck // a batch belongs to no single request
 }
 
+// correctionBytes leaves a quarter of the queue to the releases.
+func (q *Queue) correctionBytes() int { return q.maxBytes / 4 * 3 }
+
 func (q *Queue) laneOf(e *entry) *lane {
-	if finish.Corrects(e.Check) {
+	if e.corrects() {
 		return &q.corrections
 	}
 	return &q.releases
@@ -131,6 +171,7 @@ func (q *Queue) recordLocked(ctx context.Context, e *entry, r finish.Result) (pr
 	if len(r.Warnings) > 0 && len(e.Check.GetCosts()) > 0 {
 		q.log.Warn(ctx, "a part of a reported cost was not charged", "cause", r.Warnings[0])
 	}
+	q.countIgnored(r)
 
 	if release := e.takeRelease(); release != nil {
 		q.holdLocked(release)
@@ -143,7 +184,7 @@ func (q *Queue) recordLocked(ctx context.Context, e *entry, r finish.Result) (pr
 	}
 
 	err := r.Correction
-	if !finish.Corrects(e.Check) {
+	if !e.corrects() {
 		err = r.Release
 	}
 	return q.concludeLocked(ctx, e, err) || progress
@@ -153,10 +194,17 @@ func (q *Queue) recordLocked(ctx context.Context, e *entry, r finish.Result) (pr
 func (q *Queue) concludeLocked(ctx context.Context, e *entry, err error) (dealtWith bool) {
 	switch {
 	case err == nil:
+		if e.Sequel != nil {
+			e.Sequel.due = true
+			q.continueLocked(ctx, e.Sequel)
+		}
 		q.removeLocked(e, nil)
 	case nodes.Invalid(err):
 		q.giveUpLocked(ctx, e, err)
 	default:
+		if forgotten := time.Now().Round(0).Add(retryFor); !nodes.Uncharged(err) && forgotten.Before(e.expires) {
+			e.expires = forgotten // a node may have applied this late charge
+		}
 		q.laneOf(e).keep(e, fmt.Errorf("%w; %w", err, ErrQueued))
 		return false
 	}
@@ -164,15 +212,22 @@ func (q *Queue) concludeLocked(ctx context.Context, e *entry, err error) (dealtW
 }
 
 func (q *Queue) giveUpLocked(ctx context.Context, e *entry, cause error) {
+	q.loseLocked(ctx, e, cause)
+	q.removeLocked(e, cause) //nolint:contextcheck // a batch belongs to no single request
+}
+
+func (q *Queue) loseLocked(ctx context.Context, e *entry, cause error) {
 	q.lost.Add(1)
+	q.countLost(e.Check, cause)
+
 	switch {
-	case e.Corrected != nil: // its caller gets the error
-	case finish.Corrects(e.Check):
+	case e.Check.GetUndecided():
+		q.log.Warn(ctx, "a request that was served without a decision stays unbilled", "error", cause)
+	case e.corrects():
 		q.log.Warn(ctx, "a refund or reported cost is lost, so the estimate stays charged", "error", cause)
 	default:
 		q.log.Warn(ctx, "a release is lost, so any slot of its request stays taken until its lease ends", "error", cause)
 	}
-	q.removeLocked(e, cause)
 }
 
 func (q *Queue) holdLocked(e *entry) {
@@ -186,16 +241,22 @@ func (q *Queue) removeLocked(e *entry, outcome error) {
 	q.bytes -= e.bytes
 	q.behind.Store(q.bytes > q.maxBytes/2)
 
-	if q.bytes == 0 && q.emptied != nil {
+	if e.Check.GetUndecided() {
+		q.late.inLane--
+		q.refillSoonLocked()
+	}
+	if q.emptyLocked() && q.emptied != nil {
 		close(q.emptied)
 		q.emptied = nil
 	}
 }
 
+func (q *Queue) emptyLocked() bool { return q.bytes == 0 && q.late.empty() }
+
 // Flush waits until the queue is empty. If ctx ends first, it fails, and the queue goes on trying.
 func (q *Queue) Flush(ctx context.Context) error {
 	q.mu.Lock()
-	if q.bytes == 0 {
+	if q.emptyLocked() {
 		q.mu.Unlock()
 		return nil
 	}
@@ -213,12 +274,16 @@ func (q *Queue) Flush(ctx context.Context) error {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return fmt.Errorf("no node has taken %d releases, and %d refunds and costs: %w", q.releases.entries, q.corrections.entries, ctx.Err())
+	corrections := q.corrections.entries + len(q.late.sealed)*maxBatchEntries + q.late.openChecks
+	return fmt.Errorf("no node has taken %d releases, and %d refunds and costs: %w", q.releases.entries, corrections, ctx.Err())
 }
+
+// corrects reports whether an entry does more than free slots, for which it needs no id.
+func (e *entry) corrects() bool { return e.Check.GetRequestId() != "" }
 
 // takeRelease moves the slots of an entry that also has a correction into a new entry. Otherwise it returns nil.
 func (e *entry) takeRelease() *entry {
-	if e.Check.GetHolder() == "" || !finish.Corrects(e.Check) {
+	if e.Check.GetHolder() == "" || !e.corrects() {
 		return nil
 	}
 
@@ -238,7 +303,7 @@ func (e *entry) report(outcome error) {
 		e.Corrected <- outcome
 	}
 
-	e.Item = Item{Check: e.Check}
+	e.Item = Item{Check: e.Check, Sequel: e.Sequel}
 	e.ctx = nil
 }
 

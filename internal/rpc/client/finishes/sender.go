@@ -28,6 +28,8 @@ type Finisher func(context.Context, *weirv1.FinishRequest) (*weirv1.FinishRespon
 type sender struct {
 	node     finish.Node
 	finisher Finisher
+	// unbilled is nil, except in weir proxy.
+	unbilled func(Cause)
 	// missingSince is the Unix time, in nanoseconds, at which a node last had no Finish.
 	missingSince atomic.Int64
 }
@@ -46,7 +48,10 @@ func (s *sender) send(batch []*entry, record recorder) {
 		defer cancel()
 
 		r := finish.Result{Release: background.ErrPanic, Correction: background.ErrPanic}
-		background.Run(func() { r = finish.Apply(ctx, s.node, e.Check) })
+		background.Run(func() { r = finish.Apply(ctx, s.node, s.refundingFailure(e.Check)) })
+		if e.Check.GetUndecided() && r.Correction == nil {
+			s.countUnbilled(OldNode)
+		}
 		record(ctx, e, r)
 	})
 }
@@ -79,7 +84,7 @@ func (s *sender) sendTogether(batch []*entry, record recorder) (alone []*entry) 
 	if err == nil && len(res.GetResults()) != len(sent) {
 		err = errors.New("the node's answer lacks results")
 	}
-	if lacksFinish(err) {
+	if s.lacksFinish(ctx, err) {
 		s.missingSince.Store(time.Now().UnixNano())
 		return sent
 	}
@@ -107,13 +112,7 @@ func resultOf(r *weirv1.FinishResult) finish.Result {
 	if r.GetError() != "" {
 		return failure(connect.NewError(connect.Code(r.GetCode()), errors.New(r.GetError())))
 	}
-	return finish.Result{Warnings: r.GetWarnings()}
+	return finish.Result{Corrections: r.GetCorrections(), Warnings: r.GetWarnings()}
 }
 
 func failure(err error) finish.Result { return finish.Result{Release: err, Correction: err} }
-
-// lacksFinish recognises a node of 0.12.0, and a proxy that passes on only the calls which that node had.
-func lacksFinish(err error) bool {
-	code := connect.CodeOf(err)
-	return code == connect.CodeUnimplemented || code == connect.CodePermissionDenied
-}

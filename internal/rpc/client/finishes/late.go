@@ -1,0 +1,133 @@
+package finishes
+
+import (
+	"bytes"
+	"compress/flate"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// keepLateFor is how long a late charge waits for a node.
+	keepLateFor = time.Hour
+	// lateInLane bounds the late charges that are in the lane of corrections, give or take a batch.
+	lateInLane = 4 * maxBatchEntries
+)
+
+// lateCharges holds the requests that were served without a decision, until the lane of corrections has room.
+// An outage leaves very many, so they are compressed in batches, to about 100 bytes each. The queue's lock guards it.
+type lateCharges struct {
+	// sealed holds the older checks as compressed FinishRequests, and open the newest as a plain one.
+	sealed     [][]byte
+	open       []byte
+	openChecks int
+	// bytes is the size of sealed.
+	bytes      int
+	compressor *flate.Writer
+
+	// inLane counts those that have moved on, and have no result yet.
+	inLane int
+	// refilling says that a goroutine is about to move more.
+	refilling bool
+}
+
+func (l *lateCharges) empty() bool { return len(l.sealed)+l.openChecks == 0 }
+
+func (l *lateCharges) add(c *weirv1.FinishedCheck) error {
+	open, err := proto.MarshalOptions{}.MarshalAppend(l.open, &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{c}})
+	if err != nil {
+		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
+	}
+
+	l.open = open
+	l.openChecks++
+	if l.openChecks == maxBatchEntries {
+		l.seal()
+	}
+	return nil
+}
+
+// seal cannot fail, since the level is valid and a buffer takes every write.
+func (l *lateCharges) seal() {
+	var compressed bytes.Buffer
+	if l.compressor == nil {
+		l.compressor, _ = flate.NewWriter(&compressed, flate.BestSpeed)
+	}
+	l.compressor.Reset(&compressed)
+	_, _ = l.compressor.Write(l.open)
+	_ = l.compressor.Close()
+
+	l.sealed = append(l.sealed, bytes.Clone(compressed.Bytes()))
+	l.bytes += compressed.Len()
+	l.open = nil
+	l.openChecks = 0
+}
+
+// take removes the oldest batch. It reads only what add has written, which cannot fail.
+func (l *lateCharges) take() []*weirv1.FinishedCheck {
+	encoded := l.open
+	if len(l.sealed) == 0 {
+		l.open = nil
+		l.openChecks = 0
+	} else {
+		encoded, _ = io.ReadAll(flate.NewReader(bytes.NewReader(l.sealed[0])))
+		l.bytes -= len(l.sealed[0])
+		l.sealed[0] = nil
+		l.sealed = l.sealed[1:]
+	}
+
+	var batch weirv1.FinishRequest
+	_ = proto.Unmarshal(encoded, &batch)
+	return batch.GetChecks()
+}
+
+// addLateLocked shares the room of the corrections.
+func (q *Queue) addLateLocked(ctx context.Context, c *weirv1.FinishedCheck) {
+	err := errFull
+	if q.bytes+q.late.bytes <= q.correctionBytes() {
+		err = q.late.add(c)
+	}
+
+	if err != nil {
+		q.loseLocked(ctx, &entry{Item: Item{Check: c}}, err)
+		return
+	}
+	q.refillSoonLocked() //nolint:contextcheck // a batch belongs to no single request
+}
+
+// refillSoonLocked moves late charges into the lane from another goroutine, since the lane itself may be the caller.
+func (q *Queue) refillSoonLocked() {
+	if q.late.refilling || q.late.empty() || q.late.inLane >= lateInLane {
+		return
+	}
+
+	q.late.refilling = true
+	go background.Run(func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+
+		for !q.late.empty() && q.late.inLane < lateInLane {
+			// All are held before any can expire, or Flush would take the queue for empty.
+			var entries []*entry
+			for _, c := range q.late.take() {
+				e := &entry{Item: Item{Check: c, Gather: true}, expires: time.UnixMilli(c.GetCheckedAtMs()).Add(keepLateFor)}
+				q.holdLocked(e)
+				entries = append(entries, e)
+			}
+
+			q.late.inLane += len(entries)
+			for _, e := range entries {
+				q.corrections.add(e)
+			}
+		}
+		q.late.refilling = false
+	})
+}
