@@ -31,6 +31,9 @@ const (
 	AuditBlock    = "block"
 )
 
+// Anonymous names the author of a change that needed no token.
+const Anonymous = "anonymous"
+
 var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase, AuditCustomer, AuditBlock, "installation"}
 
 // AuditEntry records one change.
@@ -57,8 +60,11 @@ type AuditEntry struct {
 
 // AuditQuery selects audit entries. A zero field does not filter.
 type AuditQuery struct {
-	Kinds          []string
+	Kinds []string
+	// Actor may have another letter case. Anonymous finds the entries without one.
 	Actor, Subject string
+	// An entry also passes Subject if it has one of OrSubjects, or if its key holds one of OrValues.
+	OrSubjects, OrValues []string
 	// Key holds all of a customer's values, as entries show them. With a Subject, secrets may also be given in full.
 	Key   []string
 	Since time.Time

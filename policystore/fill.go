@@ -14,9 +14,9 @@ const generationLength = 6
 // Fills returns the generations of filled rate limits.
 func (s *Store) Fills() fill.Rows { return s.rows.Fills() }
 
-func (c Change) planFills(before, after []quota.Policy) (fill.Plan, error) {
+func (c Change) planFills(newest int64, before, after []quota.Policy) (fill.Plan, error) {
 	if c.FillPlanner != nil {
-		return c.FillPlanner(quota.Set{Policies: before}, quota.Set{Policies: after})
+		return c.FillPlanner(quota.Set{Revision: newest, Policies: before}, quota.Set{Policies: after})
 	}
 	return fill.Plan{}, nil
 }

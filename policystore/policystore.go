@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/quota"
 )
@@ -90,6 +91,8 @@ type Store struct {
 	keys    keyAdoption
 	// calendars is nil without UseCalendars.
 	calendars func(ctx context.Context, customer string) (*quota.Schedule, error)
+	// named is nil without UseNames.
+	named func(ctx context.Context, text string) ([]directory.Customer, error)
 
 	mu      sync.Mutex
 	changed chan struct{}
@@ -180,7 +183,7 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 		if err != nil {
 			return Applied{}, err
 		}
-		fills, err := c.planFills(before, after)
+		fills, err := c.planFills(newest.Number, before, after)
 		if err != nil {
 			return Applied{}, err
 		}

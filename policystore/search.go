@@ -15,9 +15,11 @@ type OverrideQuery struct {
 	Policy string
 	// Key holds the first values of the key, or all of them.
 	Key []string
-	// Search is text that one of the key's values must contain, or the digest of one, as quota.Policy.Customer shows it.
+	// Search is text that one of the key's values must contain in any letter case, or the digest of one, as quota.Policy.Customer shows it.
 	// A secret that is not stored is found only by all of it.
 	Search string
+	// OrDigests are the digests of further values that pass Search.
+	OrDigests []string
 	// After continues a listing behind this policy and key.
 	After quota.Override
 	// Limit is the page size: 100 when zero, and at most 1000.
@@ -33,10 +35,13 @@ func (q *OverrideQuery) Matches(o *quota.Override) bool {
 }
 
 func (q *OverrideQuery) finds(value string) bool {
+	if slices.Contains(q.OrDigests, keyhash.OfStored(value).String()) {
+		return true
+	}
 	if keyhash.IsSealed(value) {
 		return keyhash.OfStored(value) == keyhash.OfStored(q.Search)
 	}
-	return strings.Contains(value, q.Search)
+	return strings.Contains(strings.ToLower(value), strings.ToLower(q.Search))
 }
 
 // FindOverrides lists one page of overrides by policy and key, and reports whether more match.

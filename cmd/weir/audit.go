@@ -71,11 +71,11 @@ func (c *cli) audit() *cobra.Command {
 		fmt.Fprintf(c.err, "There are older entries; continue with --before %d\n", r.GetBefore())
 		return nil
 	})
-	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id, a token name or a block's attribute. The VALUEs are one customer's key."
+	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id, a customer's id or name, a token name or a block's attribute. The VALUEs are one customer's key."
 	cmd.Example = "  weir audit --since 7d --kind override,reset\n  weir audit api-free ak_1"
 	cmd.Flags().StringSliceVar(&r.Kinds, "kind", nil, "only these kinds: "+strings.Join(policystore.AuditKinds(), ", "))
 	key.register(cmd)
-	cmd.Flags().StringVar(&r.Actor, "actor", "", "only changes made with the token of this name")
+	cmd.Flags().StringVar(&r.Actor, "actor", "", "only changes made with the token of this name, or anonymous for those without a token")
 	cmd.Flags().Var(quota.DurationFlag(&since, 0), "since", "only changes within this time, for example 7d")
 	cmd.Flags().Int32Var(&r.Limit, "limit", 50, "entries to show, at most 1000")
 	cmd.Flags().Int64Var(&r.Before, "before", 0, "only entries before this number, to continue a listing")

@@ -97,6 +97,7 @@ func New(c Config) *Stores {
 	}
 	store.ProtectUsage(protectedUsage{ledger, directory})
 	store.UseCalendars(directory.Schedule)
+	store.UseNames(directory.Named)
 
 	listed := naming.Directory{Reader: directory}
 	// The nodes precede the directory, because they know in which form callers send a key.

@@ -1,8 +1,10 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/weirhq/weir/policystore"
@@ -47,9 +49,11 @@ func (b *Backend) AuditEntries(_ context.Context, q policystore.AuditQuery) (lis
 		if len(list) == q.Limit {
 			break
 		}
-		if (q.Before == 0 || e.Number < q.Before) && !e.Time.Before(q.Since) &&
-			(len(q.Kinds) == 0 || slices.Contains(q.Kinds, e.Kind)) && (q.Actor == "" || e.Actor == q.Actor) &&
-			(q.Subject == "" || e.Subject == q.Subject) && (len(q.Key) == 0 || slices.Equal(e.Key, q.Key)) {
+		byActor := q.Actor == "" || strings.EqualFold(cmp.Or(e.Actor, policystore.Anonymous), q.Actor)
+		bySubject := q.Subject == "" || e.Subject == q.Subject || slices.Contains(q.OrSubjects, e.Subject) ||
+			slices.ContainsFunc(e.Key, func(value string) bool { return slices.Contains(q.OrValues, value) })
+		if (q.Before == 0 || e.Number < q.Before) && !e.Time.Before(q.Since) && byActor && bySubject &&
+			(len(q.Kinds) == 0 || slices.Contains(q.Kinds, e.Kind)) && (len(q.Key) == 0 || slices.Equal(e.Key, q.Key)) {
 			list = append(list, e)
 		}
 	}

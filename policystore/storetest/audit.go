@@ -75,6 +75,10 @@ func audit(t *testing.T, rows policystore.Backend) {
 	equal(t, list(policystore.AuditQuery{Kinds: []string{"token", "override"}}), all[:6])
 	equal(t, list(policystore.AuditQuery{Actor: "bob", Subject: "a"}), all[7:8])
 	equal(t, list(policystore.AuditQuery{Key: key, Since: time.Now().Add(-time.Hour / 2)}), all[3:6])
+	equal(t, list(policystore.AuditQuery{Actor: "BOB"}), all[6:8])
+	equal(t, list(policystore.AuditQuery{Subject: "x", OrSubjects: []string{"y"}, OrValues: key[1:]}), append(all[:6:6], all[10]))
+	equal(t, s.Record(ctx, []policystore.AuditEntry{{Kind: policystore.AuditReset, Action: "reset", Subject: "a"}}), nil)
+	equal(t, list(policystore.AuditQuery{Actor: policystore.Anonymous}), []string{" reset reset a - -"})
 	_, _, err := s.Audit(ctx, policystore.AuditQuery{Kinds: []string{"policies"}})
 	fails(t, err, quota.ErrInvalid)
 }

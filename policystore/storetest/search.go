@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -32,6 +33,8 @@ func findOverrides(t *testing.T, rows policystore.Backend) {
 	equal(t, find(policystore.OverrideQuery{Policy: "a", Key: []string{"acme"}}), all[:3])
 	equal(t, find(policystore.OverrideQuery{Key: []string{"acme", "ann"}}), all[1:2])
 	equal(t, find(policystore.OverrideQuery{Search: "nn"}), []string{all[1], all[3], all[4]})
+	equal(t, find(policystore.OverrideQuery{Search: "BO"}), all[2:3])
+	equal(t, find(policystore.OverrideQuery{Search: "Acme Two", OrDigests: []string{keyhash.Digest("acme2")}}), all[3:4])
 	equal(t, find(policystore.OverrideQuery{Search: "%"}), all[:1])
 	equal(t, find(policystore.OverrideQuery{Search: "ë"}), all[5:])
 	equal(t, find(policystore.OverrideQuery{Policy: "b", Search: "bob"}), []string(nil))

@@ -155,7 +155,8 @@ type ListAuditEntriesRequest struct {
 	Kinds []string `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// Actor who made the change.
 	Actor string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Subject is a policy's id, or the name of a token or region.
+	// Subject is a policy's id, the name of a token or region, or a customer's id or name.
+	// A customer's entries include their overrides, top-ups, resets and blocks.
 	Subject string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Key holds all of a customer's key values.
 	Key []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`

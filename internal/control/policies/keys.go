@@ -100,6 +100,10 @@ func (k overrideKeys) find(ctx context.Context, q policystore.OverrideQuery, see
 	if q.After, err = k.cursor(ctx, q.After, seesSecrets); err != nil {
 		return nil, false, err
 	}
+	q, err = k.Store.WithNamedCustomers(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
 	if seesSecrets || !searchesText(q) {
 		return k.Store.FindOverrides(ctx, q)
 	}
@@ -147,7 +151,7 @@ func (k overrideKeys) searchForViewer(ctx context.Context, q policystore.Overrid
 		}
 		for _, o := range page {
 			q.After = o
-			if k.showsText(&o, q.Search) {
+			if k.showsMatch(&o, &q) {
 				list = append(list, o)
 			}
 		}
@@ -160,9 +164,11 @@ func searchesText(q policystore.OverrideQuery) bool {
 	return q.Search != "" && !quota.IsDigest(q.Search)
 }
 
-func (k overrideKeys) showsText(o *quota.Override, text string) bool {
+func (k overrideKeys) showsMatch(o *quota.Override, q *policystore.OverrideQuery) bool {
 	for i, value := range o.Key {
-		if keyhash.OfStored(value) == keyhash.Of(text) || (!k.secret(o, i) && strings.Contains(value, text)) {
+		hash := keyhash.OfStored(value)
+		whole := hash == keyhash.Of(q.Search) || slices.Contains(q.OrDigests, hash.String())
+		if whole || (!k.secret(o, i) && strings.Contains(strings.ToLower(value), strings.ToLower(q.Search))) {
 			return true
 		}
 	}

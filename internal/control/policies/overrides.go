@@ -119,5 +119,9 @@ func (e *Editor) SearchOverrides(ctx context.Context, q policystore.OverrideQuer
 	if err != nil {
 		return nil, false, err
 	}
+	q, err = e.Store.WithNamedCustomers(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
 	return keys.searchForViewer(ctx, q)
 }

@@ -28,7 +28,7 @@ func (a Audit) ListAuditEntries(ctx context.Context, req *weirv1.ListAuditEntrie
 	} else if len(q.Kinds) == 0 && !auth.HasRole(ctx, policystore.Admin) {
 		q.Kinds = slices.DeleteFunc(policystore.AuditKinds(), func(kind string) bool { return kind == policystore.AuditToken })
 	}
-	entries, more, err := a.Store.Audit(ctx, q)
+	entries, more, err := a.Store.SearchAudit(ctx, q)
 	if err != nil {
 		return nil, err
 	}
