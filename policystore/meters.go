@@ -71,6 +71,7 @@ func (s *Store) planMeters(ctx context.Context, before, after []quota.Policy, dr
 		plan.reportsDue = plan.reportsDue.Add(directory.FirstReportDelay)
 	}
 	olds, news := quotasByMeter(before), quotasByMeter(after)
+	plan.warnings = movedQuotas(before, after, news)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(olds)), maps.Keys(news))
 	slices.Sort(names)
 	for _, meter := range slices.Compact(names) {
@@ -93,6 +94,23 @@ func (s *Store) planMeters(ctx context.Context, before, after []quota.Policy, dr
 		}
 	}
 	return plan, nil
+}
+
+// movedQuotas warns of quotas that leave a meter on which others stay. Otherwise, retire warns.
+func movedQuotas(before, after []quota.Policy, meters map[string][]quota.Policy) (warnings []string) {
+	for i := range after {
+		is := &after[i]
+		was := quota.Set{Policies: before}.Policy(is.ID)
+		if was == nil || was.Algorithm != quota.Quota || is.Algorithm != quota.Quota {
+			continue
+		}
+
+		if from := was.MeterName(); from != is.MeterName() && meters[from] != nil {
+			warnings = append(warnings, fmt.Sprintf("%s: moves from meter %s, which %s still uses, to meter %s. Its customers' usage and top-ups stay behind, "+
+				"so on a new meter they start at 0. To keep them, set meter: %[2]s", is.ID, from, meters[from][0].ID, is.MeterName()))
+		}
+	}
+	return warnings
 }
 
 // meterSchedule returns nil for a meter without policies or a stored schedule.

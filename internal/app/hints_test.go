@@ -3,9 +3,11 @@ package app_test
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -63,6 +65,17 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 		{Id: "p", Conditions: []string{"weir.known"}, Key: []string{"customer"}},
 	}}})
 	assert.Regexp(t, "knew none of their API keys.*came from a customer of the directory$", strangers[0].GetMessage())
+}
+
+func TestAnIdlePolicyGetsNoHintSoonAfterARestart(t *testing.T) {
+	hints := func(age time.Duration) []*weirv1.Hint {
+		return fleet.Hints([]*weirv1.Traffic{{
+			Since: timestamppb.New(time.Now().Add(-age)), Checks: 1000, Attributes: []string{"plan"},
+			Unused: []*weirv1.UnusedPolicy{{Id: "rare-plan", Conditions: []string{"plan"}}, {Id: "login", Key: []string{"username"}}},
+		}})
+	}
+	assert.Empty(t, hints(time.Minute))
+	assert.Len(t, hints(31*time.Minute), 2)
 }
 
 func TestHintsOnStages(t *testing.T) {

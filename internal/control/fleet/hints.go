@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -13,6 +14,9 @@ import (
 
 // minChecks is the least traffic from which a hint is drawn.
 const minChecks = 100
+
+// minIdle is how long a policy may go without a check before that alone is worth a hint.
+const minIdle = 30 * time.Minute
 
 // minChecksWithoutUnit is lower, because every check of a policy is expected to have a cost in its unit.
 const minChecksWithoutUnit = 10
@@ -63,7 +67,12 @@ func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
 		case unusedOn[p.GetId()] < len(nodes), n > 0 && n < minChecks:
 			continue
 		case n == 0:
-			message = fmt.Sprintf("matched none of the %d checks %s%s", checks, window, notSent(slices.Concat(p.GetConditions(), p.GetKey()), sent))
+			// An attribute that nobody sends is suspect at once if checks are left without any policy.
+			missing := notSent(slices.Concat(p.GetConditions(), p.GetKey()), sent)
+			if time.Since(since) < minIdle && (missing == "" || unmatched == 0) {
+				continue
+			}
+			message = fmt.Sprintf("matched none of the %d checks %s%s", checks, window, missing)
 		default:
 			message = fmt.Sprintf("matched %d checks %s, and each lacked an attribute of its key %q%s", n, window, p.GetKey(), notSent(p.GetKey(), sent))
 		}

@@ -48,7 +48,7 @@ func (b *Book) Preview(ctx context.Context, before, after quota.Set) (warnings [
 			return err
 		})
 
-		warnings = append(warnings, sum.warnings(meter)...)
+		warnings = append(warnings, sum.warnings(meter, before.Revision)...)
 		if err != nil {
 			return warnings, err
 		}
@@ -121,10 +121,10 @@ func (f *effect) add(e *bill.Row, was, will bill.Offer, after quota.Set) {
 	}
 }
 
-func (f *effect) warnings(meter string) (list []string) {
+func (f *effect) warnings(meter string, previous int64) (list []string) {
 	if f.erased > 0 {
 		list = append(list, fmt.Sprintf("meter %s: this raise erases an overage of %d for %s, since the new limit counts for the whole period. "+
-			"To keep the overage, raise the limit when the next period begins. If you have already raised it, run:\n  weir policy rollback REVISION", meter, f.erased, &f.spared))
+			"To keep the overage, raise the limit when the next period begins. If you have already raised it, run:\n  weir policy rollback %d", meter, f.erased, &f.spared, previous))
 	}
 	if f.cutOff.count > 0 {
 		list = append(list, fmt.Sprintf("meter %s: this change cuts off %s, whose usage has reached the new limit. "+

@@ -17,7 +17,7 @@ func (e *Editor) fillNamed(ids []string) fill.Planner {
 			_, filled := slices.BinarySearch(ids, r.is.ID)
 			switch {
 			case cutTenfold(r.was, r.is) && !r.is.Shadow:
-				plan.Warnings = append(plan.Warnings, r.cutWarning())
+				plan.Warnings = append(plan.Warnings, r.cutWarning(before.Revision))
 			case cutTenfold(r.is, r.was) && r.recoversSlowly() && !filled:
 				plan.Warnings = append(plan.Warnings, r.recoveryWarning())
 			}

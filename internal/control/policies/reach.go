@@ -27,8 +27,8 @@ func warningOfReach(planner fill.Planner, named []string) fill.Planner {
 			}
 		}
 		if removed > len(named) && removed > len(after.Policies) {
-			plan.Warnings = append(plan.Warnings, fmt.Sprintf("this removes %d of %d policies. If that is a mistake, run:\n  weir policy rollback REVISION",
-				removed, len(before.Policies)))
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("this removes %d of %d policies. If you have applied it by mistake, run:\n  weir policy rollback %d",
+				removed, len(before.Policies), before.Revision))
 		}
 		return plan, err
 	}

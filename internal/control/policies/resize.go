@@ -68,13 +68,15 @@ func (r resize) recoveryWarning() string {
 	return fmt.Sprintf("%s: the higher limit does not apply in full at once. Callers need up to %s to refill to it. %s", r.is.ID, wait, remedy)
 }
 
-func (r resize) cutWarning() string {
-	remedy := "run:\n  weir policy rollback REVISION"
+// cutWarning reads the same in a preview. previous is the revision before the change.
+func (r resize) cutWarning(previous int64) string {
+	rollback := fmt.Sprint("\n  weir policy rollback ", previous)
+	remedy := "run:" + rollback
 	switch {
 	case algorithm(r.is) == quota.Quota:
-		remedy = "restore the limit and list the bills and credits to correct:\n  weir policy rollback REVISION"
+		remedy = "restore the limit and list the bills and credits to correct:" + rollback
 	case algorithm(r.is) == quota.TokenBucket && fill.Possible(r.is):
-		remedy = "run:\n  weir policy rollback REVISION --fill"
+		remedy += " --fill"
 	}
-	return fmt.Sprintf("%s: this cuts the limit to a tenth or less. If that is a mistake, %s", r.is.ID, remedy)
+	return fmt.Sprintf("%s: this cuts the limit to a tenth or less. If you have applied it by mistake, %s", r.is.ID, remedy)
 }
