@@ -9,15 +9,16 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/decimal"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/layer"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
@@ -159,24 +160,69 @@ func (c *cli) overrideList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{"POLICY", "KEY", "NUMBERS", "EXPIRES", "AUTHOR", "MESSAGE"}}
-		for _, o := range all.GetOverrides() {
-			shown := keyCell(o.GetCustomer())
-			for ; o != nil; o = o.GetStanding() {
-				rows = append(rows, []string{o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), cmp.Or(o.GetAuthor(), "-"), cmp.Or(o.GetMessage(), "-")})
-			}
+		rows, err := c.overrideRows(ctx, all.GetOverrides())
+		if err != nil {
+			return err
 		}
 		if all.GetMore() {
 			fmt.Fprintln(c.err, "more overrides match; continue with --after POLICY,VALUE... of the last row")
 		}
 		return c.print(all, rows...)
 	})
-	cmd.Flags().StringVar(&r.Search, "search", "", "list only overrides with a key value that contains this text, or has this digest")
+	cmd.Flags().StringVar(&r.Search, "search", "", "list only overrides whose key value or customer's name contains this text, or whose key value has this digest")
 	key.register(cmd)
 	cmd.Flags().Uint32Var(&limit, "limit", 0, "list at most this many (default all)")
 	cmd.Flags().StringSliceVar(&after, "after", nil, "continue after this override, given as POLICY,VALUE...")
 	cmd.MarkFlagsMutuallyExclusive("search", "api-key")
 	return cmd
+}
+
+// overrideRows has the column STATUS only if some override is not in force.
+func (c *call) overrideRows(ctx context.Context, overrides []*weirv1.Override) ([][]string, error) {
+	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
+	if err != nil {
+		return nil, err
+	}
+
+	rows := [][]string{{"POLICY", "KEY", "NUMBERS", "EXPIRES", "AUTHOR", "MESSAGE", "STATUS"}}
+	allInForce := true
+	for _, o := range overrides {
+		layers, err := layersOf(o)
+		if err != nil {
+			return nil, err
+		}
+
+		shown := keyCell(o.GetCustomer())
+		for _, status := range layer.Statuses(quota.Set{Policies: policies}.Policy(o.GetPolicy()), layers) {
+			rows = append(rows, []string{
+				o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), cmp.Or(o.GetAuthor(), "-"), cmp.Or(o.GetMessage(), "-"),
+				strings.TrimSuffix(status.State+": "+status.Reason, ": "),
+			})
+			allInForce = allInForce && status.State == layer.InForce
+			o = o.GetStanding()
+		}
+	}
+
+	if allInForce {
+		for i, row := range rows {
+			rows[i] = row[:len(row)-1]
+		}
+	}
+	return rows, nil
+}
+
+// layersOf reads the key and numbers of an override and of its standing one. It returns nil for nil.
+func layersOf(m *weirv1.Override) (o *quota.Override, err error) {
+	if m == nil {
+		return nil, nil
+	}
+
+	numbers, err := wire.JSON[quota.Numbers](m.GetNumbers())
+	if err != nil {
+		return nil, err
+	}
+	standing, err := layersOf(m.GetStanding())
+	return &quota.Override{Policy: m.GetPolicy(), Key: m.GetKey(), Numbers: &numbers, Standing: standing}, err
 }
 
 // selectOverrides sets the filters for the arguments [POLICY [VALUE...]] and --api-key.
@@ -229,12 +275,12 @@ func object(fields map[string]string) (*structpb.Struct, error) {
 	return structpb.NewStruct(values)
 }
 
-// inline is the inverse of object.
+// inline is the inverse of object, except that it rounds.
 func inline(object map[string]any) string {
 	var fields []string
 	for name, v := range object {
 		if f, ok := v.(float64); ok {
-			v = strconv.FormatFloat(f, 'f', -1, 64)
+			v = decimal.Short(f)
 		}
 		fields = append(fields, fmt.Sprintf("%s=%v", name, v))
 	}

@@ -14,6 +14,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/quota"
 )
 
 func (c *cli) status() *cobra.Command {
@@ -44,6 +45,7 @@ func (c *cli) status() *cobra.Command {
 		if problem := a.GetDatabaseError(); problem != "" {
 			return errors.Join(c.print(a, rows...), outageError(outages), errors.New(problem+"\nNodes keep their last policies and shares."))
 		}
+		c.noteDrains(ctx)
 		rows = append(rows, nil)
 		rows = append(rows, shareRows(a)...)
 		return errors.Join(c.print(a, rows...), outageError(outages))
@@ -75,6 +77,16 @@ func shareRows(status *weirv1.StatusResponse) [][]string {
 		rows = append(rows, []string{p.GetPolicy(), "all", "even", "-", "-", "-", p.GetWaitMessage()})
 	}
 	return rows
+}
+
+// noteDrains names the draining regions, whose nodes look like any others. The status is valid without that.
+func (c *call) noteDrains(ctx context.Context) {
+	list, _ := c.regions().ListRegions(ctx, &weirv1.ListRegionsRequest{})
+	for _, region := range list.GetRegions() {
+		if quota.RegionState(region.GetState()) == quota.RegionDraining {
+			fmt.Fprintf(c.err, "note: region %s is draining, so it holds no shares\n", region.GetName())
+		}
+	}
 }
 
 // when writes a time, or a dash when there is none.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -40,7 +41,8 @@ func (c *cli) traffic() *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
 Minutes are kept for a day, and hours for 35 days. REPORTS says whether all of the region's
-nodes have reported: partial counts are lower bounds, and missing ones are unknown.
+nodes have reported: partial counts are lower bounds, and missing ones are unknown. In the MODE
+shadow, DENIED counts checks that passed; mixed is a step in which the mode changed.
 
 --since and --until take the same forms as in weir denials.`
 	cmd.Example = `  weir traffic
@@ -57,12 +59,20 @@ nodes have reported: partial counts are lower bounds, and missing ones are unkno
 
 // trafficRows lists the points by time, and then by region.
 func trafficRows(a *weirv1.GetTrafficResponse, zone *time.Location) [][]string {
+	// The column MODE appears only if some denials were not real.
+	withMode := slices.ContainsFunc(a.GetSeries(), func(s *weirv1.TrafficSeries) bool {
+		return slices.ContainsFunc(s.GetPoints(), func(p *weirv1.TrafficPoint) bool { return p.GetMode() != "" })
+	})
+
 	byStart := map[time.Time][][]string{}
 	for _, series := range a.GetSeries() {
 		for _, p := range series.GetPoints() {
 			start := p.GetStart().AsTime()
-			row := []string{start.In(zone).Format(moment.Layout), series.GetRegion()}
-			byStart[start] = append(byStart[start], append(row, trafficCells(p)...))
+			row := append([]string{start.In(zone).Format(moment.Layout), series.GetRegion()}, trafficCells(p)...)
+			if withMode {
+				row = append(row, cmp.Or(p.GetMode(), "enforced"))
+			}
+			byStart[start] = append(byStart[start], row)
 		}
 	}
 	if len(byStart) == 0 {
@@ -70,6 +80,9 @@ func trafficRows(a *weirv1.GetTrafficResponse, zone *time.Location) [][]string {
 	}
 
 	rows := [][]string{{strings.ToUpper(a.GetStep()), "REGION", "ADMITTED", "DENIED", "SHARE", "REPORTS"}}
+	if withMode {
+		rows[0] = append(rows[0], "MODE")
+	}
 	for _, start := range slices.SortedFunc(maps.Keys(byStart), time.Time.Compare) {
 		rows = append(rows, byStart[start]...)
 	}

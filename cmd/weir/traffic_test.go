@@ -25,3 +25,16 @@ func TestTrafficTellsAHoleFromZero(t *testing.T) {
 		{"2026-12-24 14:05 UTC", "us", "-", "-", "-", "missing"},
 	}, rows)
 }
+
+func TestTrafficTellsShadowDenialsFromRealOnes(t *testing.T) {
+	var points []*weirv1.TrafficPoint
+	for i, mode := range []string{"shadow", "mixed", ""} {
+		points = append(points, &weirv1.TrafficPoint{Start: timestamppb.New(time.Unix(60*int64(i), 0)), Admitted: new(int64(9)), Mode: mode})
+	}
+
+	var modes []string
+	for _, row := range trafficRows(&weirv1.GetTrafficResponse{Series: []*weirv1.TrafficSeries{{Points: points}}}, time.UTC) {
+		modes = append(modes, row[len(row)-1])
+	}
+	assert.Equal(t, []string{"MODE", "shadow", "mixed", "enforced"}, modes)
+}

@@ -3,11 +3,11 @@ package rpc
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/decimal"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -115,7 +115,7 @@ func allows(l *quota.Limit) string {
 			"a second": l.Numbers.RefillPerSecond, "a minute": l.Numbers.RefillPerMinute, "an hour": l.Numbers.RefillPerHour, "a day": l.Numbers.RefillPerDay,
 		} {
 			if refill > 0 {
-				amount = fmt.Sprintf("%s and %s %s", amount, strconv.FormatFloat(refill, 'f', -1, 64), unit)
+				amount = fmt.Sprintf("%s and %s %s", amount, decimal.Short(refill), unit)
 			}
 		}
 	}

@@ -225,7 +225,9 @@ type TrafficPoint struct {
 	// Share of the limit that the region last held, from 0 to 1; absent if the policy has no shares or was idle in all regions.
 	Share *float64 `protobuf:"fixed64,4,opt,name=share,proto3,oneof" json:"share,omitempty"`
 	// Partial says that some reports are missing, so the counts are lower bounds.
-	Partial       bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
+	// Mode is "shadow" if the policy was a shadow policy, "mixed" if it was one for a part of the step, and otherwise empty.
+	Mode          string `protobuf:"bytes,6,opt,name=mode,proto3" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +297,13 @@ func (x *TrafficPoint) GetPartial() bool {
 	return false
 }
 
+func (x *TrafficPoint) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
 var File_weir_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_weir_v1_traffic_proto_rawDesc = "" +
@@ -311,13 +320,14 @@ const file_weir_v1_traffic_proto_rawDesc = "" +
 	"\x06series\x18\x02 \x03(\v2\x16.weir.v1.TrafficSeriesR\x06series\"V\n" +
 	"\rTrafficSeries\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12-\n" +
-	"\x06points\x18\x02 \x03(\v2\x15.weir.v1.TrafficPointR\x06points\"\xd5\x01\n" +
+	"\x06points\x18\x02 \x03(\v2\x15.weir.v1.TrafficPointR\x06points\"\xe9\x01\n" +
 	"\fTrafficPoint\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x1f\n" +
 	"\badmitted\x18\x02 \x01(\x03H\x00R\badmitted\x88\x01\x01\x12\x1b\n" +
 	"\x06denied\x18\x03 \x01(\x03H\x01R\x06denied\x88\x01\x01\x12\x19\n" +
 	"\x05share\x18\x04 \x01(\x01H\x02R\x05share\x88\x01\x01\x12\x18\n" +
-	"\apartial\x18\x05 \x01(\bR\apartialB\v\n" +
+	"\apartial\x18\x05 \x01(\bR\apartial\x12\x12\n" +
+	"\x04mode\x18\x06 \x01(\tR\x04modeB\v\n" +
 	"\t_admittedB\t\n" +
 	"\a_deniedB\b\n" +
 	"\x06_shareB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"

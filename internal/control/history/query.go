@@ -37,7 +37,7 @@ func (h *History) Search(ctx context.Context, q Query) (Found, error) {
 		return Found{}, err
 	}
 
-	series, err := h.Read(ctx, q.Policy, span)
+	series, err := h.ReadWithModes(ctx, q.Policy, span)
 	if err != nil {
 		return Found{}, err
 	}

@@ -29,6 +29,8 @@ type Point struct {
 	// Share is nil if the policy has no shares, or was idle in all regions.
 	Share    *float64
 	Coverage Coverage
+	// Mode is set only by ReadWithModes.
+	Mode Mode
 }
 
 // Series has a point for each step in which a region was in service, oldest first.
@@ -64,7 +66,7 @@ func (h *History) Read(ctx context.Context, policy string, span Span) ([]Series,
 		series := Series{Region: region}
 		for start := range spans[region].Starts() {
 			at := cell{region, start}
-			series.Points = append(series.Points, Point{start, entries[at].Counts, entries[at].Share, totals.coverage(at, span.Step)})
+			series.Points = append(series.Points, Point{Start: start, Counts: entries[at].Counts, Share: entries[at].Share, Coverage: totals.coverage(at, span.Step)})
 		}
 		all = append(all, series)
 	}

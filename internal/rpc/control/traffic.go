@@ -54,7 +54,7 @@ func (t Traffic) GetTraffic(ctx context.Context, r *weirv1.GetTrafficRequest) (*
 }
 
 func trafficPoint(p history.Point) *weirv1.TrafficPoint {
-	point := &weirv1.TrafficPoint{Start: timestamppb.New(p.Start), Share: p.Share, Partial: p.Coverage != history.Complete}
+	point := &weirv1.TrafficPoint{Start: timestamppb.New(p.Start), Share: p.Share, Partial: p.Coverage != history.Complete, Mode: string(p.Mode)}
 	if p.Coverage != history.Missing {
 		point.Admitted = &p.Admitted
 		point.Denied = &p.Denied
