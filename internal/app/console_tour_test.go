@@ -272,7 +272,6 @@ func (b *browser) revokeKeys(first string) {
 	b.click(form + "summary")
 	b.click(form + "button")
 	assert.Equal(b.t, 1, b.count(form+"[name=key]:user-invalid"), "with several keys, the browser asks for one and sends nothing")
-	assert.Zero(b.t, b.count("[data-live] "+form), "no live update resets the choice")
 	b.fill(form+"[name=key]", first)
 	b.follow(form + "button")
 	assert.Equal(b.t, "sha256:"+headers.HashAPIKey("second-key"), b.text(keys))

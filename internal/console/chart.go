@@ -27,8 +27,8 @@ type bar struct {
 	Start time.Time
 	// Rate is per second.
 	Rate traffic
-	// Heights in percent.
-	Admitted, Denied float64
+	// Height is Rate in percent of the axis.
+	Height traffic
 	// Part is the region's percentage of the checks, and Share that of the limit, if it is known.
 	Part  float64
 	Share *float64
@@ -95,8 +95,7 @@ func (c *chart) scale(peak float64) {
 
 	for x := range c.Bars {
 		b := &c.Bars[x]
-		b.Admitted = percentOf(c.InUnit(b.Rate).Admitted(), c.Top)
-		b.Denied = percentOf(c.InUnit(b.Rate).Denied, c.Top)
+		b.Height = c.InUnit(b.Rate).times(100 / c.Top)
 	}
 }
 
@@ -116,21 +115,30 @@ func (m *monitor) chart(r chartRange, now time.Time) *chart {
 	for x := range c.Bars {
 		b := &c.Bars[x]
 		until := earlier(b.Start.Add(r.width), end)
-		b.reported = max(0, until.Sub(later(b.Start, m.started)))
+		b.reported = m.measuredLocked(b.Start, until)
 		b.Rate = m.traffic.sum(b.Start, until).perSecond(b.reported)
 	}
 	c.scale(c.peak())
 	return c
 }
 
-// rate returns the checks per second of the last two polls.
-func (m *monitor) rate(now time.Time) traffic {
+// rate returns the checks per second of the last two polls, or nil if no node was measured in them.
+func (m *monitor) rate(now time.Time) *traffic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	end := polledUntil(now)
 	start := end.Add(-2 * pollInterval)
-	return m.traffic.sum(start, end).perSecond(end.Sub(later(start, m.started)))
+	measured := m.measuredLocked(start, end)
+	if measured == 0 {
+		return nil
+	}
+	return new(m.traffic.sum(start, end).perSecond(measured))
+}
+
+// measuredLocked returns how much of a span of time the nodes' answers cover.
+func (m *monitor) measuredLocked(from, to time.Time) time.Duration {
+	return max(0, earlier(to, m.measuredUntil).Sub(later(from, m.measuredSince)))
 }
 
 // axisTop returns a round number, at least peak, whose half is round too.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/history"
-	"github.com/weirhq/weir/internal/model/activity"
 )
 
 // regionCharts shows one region beside the others.
@@ -20,18 +19,27 @@ type regionCharts struct {
 	ShareLine string
 }
 
-func trafficOf(c activity.Counts) traffic { return traffic{float64(c.Checks()), float64(c.Denied)} }
+func trafficOf(p history.Point) traffic {
+	t := traffic{Checks: float64(p.Checks()), Denied: float64(p.Denied)}
+	switch p.Mode {
+	case history.Shadow:
+		t.Shadow = t.Denied
+	case history.Mixed:
+		t.Mixed = t.Denied
+	}
+	return t
+}
 
 // storedCharts draws the sum of the regions and, if there are several, each on a common scale.
 func storedCharts(r chartRange, span history.Span, series []history.Series, marks []revisionMark) (all *chart, regions []regionCharts) {
 	all = newChart(r, span.Since, span.Until)
 	all.Marks = marks
-	all.Total = trafficOf(history.Sum(series))
 
 	var peak float64
 	for _, s := range series {
 		c := regionChart(r, span, s)
 		c.Marks = marks
+		all.Total = all.Total.plus(c.Total)
 		for x, b := range c.Bars {
 			sum := &all.Bars[x]
 			sum.Rate = sum.Rate.plus(b.Rate)
@@ -59,12 +67,12 @@ func storedCharts(r chartRange, span history.Span, series []history.Series, mark
 // regionChart divides the checks of each bar by its reported time, so that a hole is no dip.
 func regionChart(r chartRange, span history.Span, s history.Series) *chart {
 	c := newChart(r, span.Since, span.Until)
-	sums := make([]activity.Counts, len(c.Bars))
+	sums := make([]traffic, len(c.Bars))
 
 	for _, p := range s.Points {
 		x := p.Start.Sub(span.Since) / r.width
 		b := &c.Bars[x]
-		sums[x] = sums[x].Plus(p.Counts)
+		sums[x] = sums[x].plus(trafficOf(p))
 		if p.Coverage != history.Missing {
 			b.reported += min(span.Step, span.Until.Sub(p.Start))
 		}
@@ -77,8 +85,8 @@ func regionChart(r chartRange, span history.Span, s history.Series) *chart {
 	}
 
 	for x, sum := range sums {
-		c.Bars[x].Rate = trafficOf(sum).perSecond(c.Bars[x].reported)
-		c.Total = c.Total.plus(trafficOf(sum))
+		c.Bars[x].Rate = sum.perSecond(c.Bars[x].reported)
+		c.Total = c.Total.plus(sum)
 	}
 	return c
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/model/directory"
 	subjects "github.com/weirhq/weir/internal/model/subject"
+	"github.com/weirhq/weir/quota"
 )
 
 const (
@@ -54,6 +55,18 @@ func (r historyRow) When() string {
 		return first + " to " + r.Last.Format(clock)
 	}
 	return first + " to " + r.Last.Format(day+clock)
+}
+
+// Heading names what the rows count. A policy that has changed its mode has rows of both kinds.
+func (t denialTable) Heading() string {
+	rows := slices.Concat(t.Rows, t.Remainders)
+	switch {
+	case !slices.ContainsFunc(rows, func(r historyRow) bool { return r.Shadow }):
+		return "Denied"
+	case slices.ContainsFunc(rows, func(r historyRow) bool { return !r.Shadow }):
+		return "Denied, or would have been,"
+	}
+	return "Would have been denied"
 }
 
 // LastMinute is the last that was searched.
@@ -121,6 +134,16 @@ func newSubjectLink(pairs []string, customer, policy string) *customerLink {
 	return who
 }
 
+// spelling returns the id of the policy that a text names in any letter case, or else the text.
+func (c *catalogue) spelling(text string) string {
+	text = strings.TrimSpace(text)
+	i := slices.IndexFunc(c.Policies, func(p quota.Policy) bool { return strings.EqualFold(p.ID, text) })
+	if i < 0 || c.Policy(text) != nil {
+		return text
+	}
+	return c.Policies[i].ID
+}
+
 // allDenialsView is the page with all denials.
 type allDenialsView struct {
 	denialTable
@@ -150,7 +173,7 @@ func (pg *denialsPage) show(ctx context.Context, w http.ResponseWriter, r *reque
 	}
 	v.Subject = strings.Join(shown, " · ")
 	q := denials.Query{Attributes: ref.public}
-	q.Range = denials.Range{Policy: strings.TrimSpace(ref.Policy), ByMinute: r.Form.Get("by") == "minute", Limit: maxDenialRows}
+	q.Range = denials.Range{Policy: policies.spelling(ref.Policy), ByMinute: r.Form.Get("by") == "minute", Limit: maxDenialRows}
 	p := page{template: "denials", Title: "Denials", Section: "Hot spots"}
 	var err error
 	q.Since, q.Until, err = moment.Range(r.Form.Get("since"), r.Form.Get("until"), time.Now().UTC())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/anniversary"
+	decimals "github.com/weirhq/weir/internal/base/decimal"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
@@ -59,7 +60,7 @@ func allowance(p *quota.Policy) string {
 	case p.Algorithm == quota.Quota:
 		units += " per " + p.Period
 	case *size > 0:
-		units = fmt.Sprintf("a burst of %s, then %s per %s,", units, decimal(rate), per)
+		units = fmt.Sprintf("a burst of %s, then %s per %s,", units, decimals.Short(rate), per)
 	}
 	whom := "for all callers together"
 	if len(p.Key) > 0 {

@@ -38,6 +38,8 @@ type editor struct {
 	Base int64
 	// Opened lists the policies that were loaded. One that leaves the text is deleted.
 	Opened []string
+	// Sent says that the page answers the form, so its address does not lead to the text.
+	Sent bool
 
 	Problem  string
 	Problems []quota.Problem
@@ -108,6 +110,7 @@ func (pg *editorPage) render(w http.ResponseWriter, r *request, e *editor, probl
 	case 1:
 		p.Title = "Edit " + e.Opened[0]
 	}
+	e.Sent = r.Method == http.MethodPost
 	p.status, e.Problem = explain(problem)
 	if faults, ok := errors.AsType[*quota.InvalidError](problem); ok {
 		e.Problem, e.Problems = "The text has errors. Nothing was applied.", faults.Problems
@@ -135,6 +138,7 @@ func (pg *editorPage) submit(ctx context.Context, w http.ResponseWriter, r *requ
 			return nil
 		}
 	}
+	r.repeatable = true
 	pg.render(w, r, e, err)
 	return nil //nolint:nilerr // the editor shows the error beside the text
 }

@@ -17,7 +17,7 @@ import (
 var functions = template.FuncMap{
 	"link": link, "count": count, "amount": amount, "percent": percent, "latency": latency, "when": when,
 	"sentence": sentence, "customer": customerName, "join": strings.Join, "abs": math.Abs, "fillable": fill.Possible,
-	"blockTimes": blockTimes, "why": why,
+	"blockTimes": blockTimes, "why": why, "advice": advice,
 	"allowance": allowance, "audience": audience, "behaviour": behaviour, "algorithm": algorithmName,
 }
 

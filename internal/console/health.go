@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/internal/control/regions"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -89,6 +90,8 @@ type health struct {
 	Regions, RegionsUp int
 	Live, Healthy      int
 	Revision           policystore.Revision
+	// Draining names the regions that hold no shares, and are not removed yet.
+	Draining []string
 }
 
 // ManyRegions reports whether there are regions to divide limits among, counting those that are down.
@@ -98,6 +101,7 @@ type nodeRow struct {
 	node
 	Zone, Host, Error string
 	Condition         condition
+	Draining          bool
 }
 
 // findingRow is a problem that a process reports.
@@ -174,7 +178,7 @@ func (c *cluster) health() health {
 	h := health{Revision: c.database.newest(), RegionsUp: len(view.Nodes), Live: len(view.URLs)}
 	nodes, affected, lost := c.knownNodes(view), map[condition][]string{}, map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
-		row := nodeRow{node: nodes[name], Condition: gone}
+		row := nodeRow{node: nodes[name], Condition: gone, Draining: listed[nodes[name].Region] == quota.RegionDraining}
 		switch _, live := view.URLs[name]; {
 		case live:
 			row.Condition = row.condition(h.Revision)
@@ -198,6 +202,7 @@ func (c *cluster) health() health {
 		row.Zone, row.Host = strings.TrimSuffix(zone, "/"), host
 		h.Nodes, affected[row.Condition] = append(h.Nodes, row), append(affected[row.Condition], name)
 	}
+	h.Draining = slices.DeleteFunc(listed.Expected(), func(region string) bool { return listed[region] != quota.RegionDraining })
 	h.Findings = c.findings(h.Nodes)
 	h.Regions, h.Healthy, h.Degraded = h.RegionsUp+len(lost), len(affected[healthy]), len(lost) > 0
 	for _, region := range slices.Sorted(maps.Keys(lost)) {

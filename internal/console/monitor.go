@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -36,7 +37,9 @@ type monitor struct {
 	watched time.Time
 	nodes   map[string]*node
 	traffic series
-	samples []sample // oldest first
+	// The traffic is known only between these times, which are zero until a node has answered twice.
+	measuredSince, measuredUntil time.Time
+	samples                      []sample // oldest first
 }
 
 // node is the last known state of a limiter node.
@@ -49,8 +52,8 @@ type node struct {
 	// Activity is nil before the first answer.
 	Activity *weirv1.GetActivityResponse
 	answered time.Time
-	// Rate, fellBack and overloaded cover the time between the last two answers.
-	Rate                 traffic
+	// Rate, fellBack and overloaded cover the time between the last two answers. Rate is nil before the second.
+	Rate                 *traffic
 	fellBack, overloaded bool
 	// uses is the node's last comparison of policies and checks, asked for at usesAsked.
 	uses      *weirv1.Traffic
@@ -129,12 +132,14 @@ func (m *monitor) recordLocked(n *node, a *weirv1.GetActivityResponse, now time.
 	}
 	added := since(before.GetTotal(), a.GetTotal())
 	m.traffic.add(from, now, added)
-	n.Rate = added.perSecond(now.Sub(from))
+	m.measuredSince = earlier(cmp.Or(m.measuredSince, from), from)
+	m.measuredUntil = now
+	n.Rate = new(added.perSecond(now.Sub(from)))
 	n.fellBack, n.overloaded = a.GetFallbacks() > before.GetFallbacks(), a.GetOverloads() > before.GetOverloads()
 }
 
 func since(before, now *weirv1.CheckCounts) traffic {
-	return traffic{float64(max(0, now.GetChecks()-before.GetChecks())), float64(max(0, now.GetDenied()-before.GetDenied()))}
+	return traffic{Checks: float64(max(0, now.GetChecks()-before.GetChecks())), Denied: float64(max(0, now.GetDenied()-before.GetDenied()))}
 }
 
 func (m *monitor) sample(ctx context.Context) {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/control/paging"
 	editing "github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/model/layer"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
@@ -37,8 +38,9 @@ type overridesView struct {
 type overrideRow struct {
 	quota.Override
 	Who *customerLink
-	// InForce is nil once the policy is deleted.
-	InForce *quota.Policy
+	layer.Status
+	// Allows is the policy with the override's numbers. It is nil if they cannot apply.
+	Allows *quota.Policy
 }
 
 // overridesPage lists, searches and exports overrides.
@@ -109,12 +111,16 @@ func (rd *overrideReader) read(ctx context.Context, policies *catalogue, v *over
 
 // overrideRows lists an override, and then the standing one that it covers.
 func overrideRows(policies *catalogue, o quota.Override, who *customerLink) (rows []overrideRow) {
-	for layer := &o; layer != nil; layer = layer.Standing {
-		row := overrideRow{Override: *layer, Who: who}
-		if row.Policy = o.Policy; policies.Policy(o.Policy) != nil {
-			row.InForce = editing.InForce(policies.Policy(o.Policy), layer)
+	p := policies.Policy(o.Policy)
+	next := &o
+	for _, status := range layer.Statuses(p, &o) {
+		row := overrideRow{Override: *next, Who: who, Status: status}
+		row.Policy = o.Policy
+		if status.State != layer.Unused {
+			row.Allows = editing.InForce(p, next)
 		}
 		rows = append(rows, row)
+		next = next.Standing
 	}
 	return rows
 }

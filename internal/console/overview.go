@@ -11,8 +11,8 @@ import (
 
 type overviewView struct {
 	Traffic trafficView
-	// Now is the current rate.
-	Now        traffic
+	// Now is the current rate, or nil while it is unknown.
+	Now        *traffic
 	Policies   int64
 	Playground *playgroundView
 }

@@ -2,9 +2,13 @@ package console
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirhq/weir/quota"
 )
 
 // Playground is the simulated cluster of weir dev.
@@ -41,12 +45,23 @@ type Burst struct {
 	// Fallbacks counts the admitted checks that were decided without Redis.
 	Fallbacks int64
 	Took      time.Duration
+	// DeniedBy counts the denied checks by policy id.
+	DeniedBy map[string]int64
 }
 
 type playgroundView struct {
 	PlaygroundState
 	// Row is nil when the user has deleted the policy.
 	Row *policyRow
+	// Deniers are the policies that denied checks of the last burst.
+	Deniers []denier
+}
+
+type denier struct {
+	ID     string
+	Denied int64
+	// Policy is nil when the user has deleted it.
+	Policy *quota.Policy
 }
 
 func (pg *overviewPage) playgroundView(policies *catalogue) *playgroundView {
@@ -56,6 +71,11 @@ func (pg *overviewPage) playgroundView(policies *catalogue) *playgroundView {
 	v := &playgroundView{PlaygroundState: pg.playground.State()}
 	if p := policies.Policy(v.Policy); p != nil {
 		v.Row = new(pg.cluster.policyRow(p))
+	}
+	if v.Burst != nil {
+		for _, id := range slices.Sorted(maps.Keys(v.Burst.DeniedBy)) {
+			v.Deniers = append(v.Deniers, denier{id, v.Burst.DeniedBy[id], policies.Policy(id)})
+		}
 	}
 	return v
 }

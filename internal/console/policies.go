@@ -160,7 +160,6 @@ func (pg *policyPage) show(ctx context.Context, w http.ResponseWriter, r *reques
 		return err
 	}
 	if p.Shadow {
-		v.Traffic.Shadow = true
 		v.Row.Shadow = pg.trafficReader.shadow(ctx, p.ID)
 	}
 	if p.Algorithm == quota.Quota {

@@ -75,6 +75,8 @@ type frame struct {
 	Dev               bool
 	Health            health
 	Notice, RefreshAt string
+	// Live says that the content is refreshed, and not only the banner.
+	Live bool
 	// CanManage offers changes of customers, keys, blocks and grants, and CanEdit those of policies and limits.
 	CanManage, CanEdit bool
 }
@@ -139,7 +141,8 @@ func (l *layout) render(w http.ResponseWriter, r *request, p page) {
 		f.RefreshAt = link("banner")
 		f.CanManage = r.canManage(l.database)
 		f.CanEdit = f.CanManage && r.user.May(policystore.Editor)
-		if p.live && r.Method == http.MethodGet {
+		f.Live = p.live && r.Method == http.MethodGet
+		if f.Live {
 			f.RefreshAt = r.URL.RequestURI()
 		}
 	}
@@ -151,7 +154,7 @@ func (l *layout) render(w http.ResponseWriter, r *request, p page) {
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(cmp.Or(p.status, http.StatusOK))
-	_, _ = html.WriteTo(w) // fails only when the browser is gone
+	_, _ = w.Write(markForms(html.Bytes())) // fails only when the browser is gone
 }
 
 func (r *request) canManage(d *database) bool {
@@ -164,12 +167,14 @@ func (l *layout) banner(_ context.Context, w http.ResponseWriter, r *request) er
 	return nil
 }
 
+type errorView struct{ Problem, Draft string }
+
 func (l *layout) renderError(w http.ResponseWriter, r *request, err error) {
 	status, problem := explain(err)
 	if connect.CodeOf(err) == connect.CodeUnauthenticated {
 		problem = "Your session has ended. Sign in again in another tab, then reload this page to repeat the request."
 	}
-	view := struct{ Problem, Draft string }{problem, r.PostForm.Get("yaml")}
+	view := errorView{problem, r.PostForm.Get("yaml")}
 	l.render(w, r, page{template: "error", status: status, Title: http.StatusText(status), View: view})
 }
 
@@ -194,7 +199,7 @@ func explain(err error) (status int, problem string) {
 	for _, kind := range []string{"invalid: ", "not found: ", "conflict: ", "unavailable: "} {
 		problem = strings.TrimPrefix(problem, kind)
 	}
-	return cmp.Or(statusOf[connect.CodeOf(err)], http.StatusServiceUnavailable), sentence(problem)
+	return cmp.Or(statusOf[connect.CodeOf(err)], http.StatusServiceUnavailable), sentence(advice(problem))
 }
 
 // link returns the URL of a page with parameters, given as names and values. Empty values are left out.

@@ -20,6 +20,8 @@ type request struct {
 	user policystore.Token
 	// warnings are those of an action that has succeeded, for the customer's page.
 	warnings []string
+	// repeatable is set by the handler of a form that has changed nothing, so that the browser may send it again.
+	repeatable bool
 }
 
 type handler func(ctx context.Context, w http.ResponseWriter, r *request) error
@@ -30,6 +32,7 @@ type router struct {
 	sessions *sessions
 	layout   *layout
 	monitor  *monitor
+	once     *onceGuard
 }
 
 // get serves a path below Path to the users who may call an API procedure.
@@ -37,8 +40,11 @@ func (rt *router) get(path, procedure string, h handler) {
 	rt.mux.Handle("GET "+Path+path, rt.guarded(procedure, h))
 }
 
-// post is get for a form.
+// post is get for a form. One that changes something takes effect once, however often it is sent.
 func (rt *router) post(path, procedure string, h handler) {
+	if procedure != readProcedure {
+		h = rt.once.guard(h)
+	}
 	rt.mux.Handle("POST "+Path+path, rt.guarded(procedure, h))
 }
 

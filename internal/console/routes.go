@@ -51,7 +51,7 @@ func newWiring(c Config) (*wiring, error) {
 // routes builds the pages, in the order of the menu.
 func (w *wiring) routes() http.Handler {
 	sessions := &sessions{database: w.database, guard: w.Guard}
-	rt := &router{mux: http.NewServeMux(), sessions: sessions, layout: w.layout, monitor: w.monitor}
+	rt := &router{mux: http.NewServeMux(), sessions: sessions, layout: w.layout, monitor: w.monitor, once: &onceGuard{layout: w.layout}}
 	w.routeOverview(rt)
 	w.routeCustomers(rt)
 	w.routeUsage(rt)

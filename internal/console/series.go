@@ -6,17 +6,26 @@ import "time"
 const liveSpan = 10 * time.Minute
 
 // traffic is a number of checks, or a rate, and the denied part.
-type traffic struct{ Checks, Denied float64 }
+type traffic struct {
+	Checks, Denied float64
+	// Shadow and Mixed are the parts of Denied from the steps with those modes.
+	Shadow, Mixed float64
+}
+
+// Enforced is the part of Denied that is known to be real.
+func (t traffic) Enforced() float64 { return max(0, t.Denied-t.Shadow-t.Mixed) }
 
 func (t traffic) Admitted() float64 { return max(0, t.Checks-t.Denied) }
 
 func (t traffic) DeniedPercent() float64 { return min(100, percentOf(t.Denied, t.Checks)) }
 
 func (t traffic) plus(other traffic) traffic {
-	return traffic{t.Checks + other.Checks, t.Denied + other.Denied}
+	return traffic{t.Checks + other.Checks, t.Denied + other.Denied, t.Shadow + other.Shadow, t.Mixed + other.Mixed}
 }
 
-func (t traffic) times(factor float64) traffic { return traffic{t.Checks * factor, t.Denied * factor} }
+func (t traffic) times(factor float64) traffic {
+	return traffic{t.Checks * factor, t.Denied * factor, t.Shadow * factor, t.Mixed * factor}
+}
 
 func (t traffic) perSecond(d time.Duration) traffic {
 	if d <= 0 {

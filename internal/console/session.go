@@ -96,19 +96,19 @@ func (pg *signInPage) submit(w http.ResponseWriter, r *http.Request) {
 		pg.layout.render(w, &request{Request: r}, page{template: "sign-in", Title: "Sign in", status: status, View: signInView{Next: next, Problem: problem}})
 		return
 	}
-	setCookie(w, r, sealed, sessionLifetime)
+	setCookie(w, r, cookieName, sealed, sessionLifetime)
 	redirect(w, next)
 }
 
 func signOut(w http.ResponseWriter, r *http.Request) {
-	setCookie(w, r, "", -time.Second)
+	setCookie(w, r, cookieName, "", -time.Second)
 	redirect(w, link("sign-in"))
 }
 
 // setCookie uses SameSite=Lax so that a link in a ticket opens its page. No GET changes anything.
-func setCookie(w http.ResponseWriter, r *http.Request, value string, lifetime time.Duration) {
+func setCookie(w http.ResponseWriter, r *http.Request, name, value string, lifetime time.Duration) {
 	http.SetCookie(w, &http.Cookie{ //nolint:gosec // browsers drop a Secure cookie on plain HTTP
-		Name: cookieName, Value: value, Path: Path, MaxAge: int(lifetime.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Name: name, Value: value, Path: Path, MaxAge: int(lifetime.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
 		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://"), // a proxy may terminate TLS
 	})
 }

@@ -43,7 +43,6 @@ func (r chartRange) stored() history.Span {
 // trafficView is the traffic of a policy, or of all checks.
 type trafficView struct {
 	Policy string
-	Shadow bool
 	Range  chartRange
 	Ranges []chartRange
 	// Missing says why the history cannot be read.
@@ -87,7 +86,7 @@ func (t *trafficReader) read(ctx context.Context, r *request, policy string, ran
 
 	v.Missing = t.database.try(ctx, func(ctx context.Context) error {
 		span := chosen.stored()
-		series, err := t.history.Read(ctx, policy, span)
+		series, err := t.history.ReadWithModes(ctx, policy, span)
 		if err != nil {
 			return err
 		}
@@ -143,12 +142,14 @@ func (t *trafficReader) revisionMarks(ctx context.Context, policy string, r char
 	return marks, err
 }
 
-// shadowView is what a shadow policy saw in the last hour.
+// shadowView is what a policy saw in those minutes of the last hour in which it was a shadow policy.
 type shadowView struct {
 	traffic
 	// Partial says that reports are missing, and Missing why the history cannot be read.
 	Partial bool
 	Missing string
+	// WasEnforced says that other minutes are left out.
+	WasEnforced bool
 }
 
 // addShadows reads the counts of the rows that are shadow policies.
@@ -170,14 +171,18 @@ func (t *trafficReader) shadow(ctx context.Context, policy string) (v shadowView
 
 	var series []history.Series
 	v.Missing = t.database.try(ctx, func(ctx context.Context) (err error) {
-		series, err = t.history.Read(ctx, policy, span)
+		series, err = t.history.ReadWithModes(ctx, policy, span)
 		return err
 	})
 
-	v.traffic = trafficOf(history.Sum(series))
 	for _, s := range series {
-		if slices.ContainsFunc(s.Points, func(p history.Point) bool { return p.Coverage != history.Complete && p.Start.Before(due) }) {
-			v.Partial = true
+		for _, p := range s.Points {
+			if p.Mode != history.Shadow {
+				v.WasEnforced = v.WasEnforced || p.Checks() > 0
+				continue
+			}
+			v.traffic = v.plus(trafficOf(p))
+			v.Partial = v.Partial || (p.Coverage != history.Complete && p.Start.Before(due))
 		}
 	}
 	return v

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -128,25 +127,42 @@ func (p *playground) check(ctx context.Context, region int, attributes map[strin
 func (p *playground) SendBurst(ctx context.Context) error {
 	start := time.Now()
 	attributes := map[string]string{"plan": "pro", "customer": "burst-" + start.UTC().Format("15:04:05.000")}
-	var sent, admitted, fallbacks, failed atomic.Int64
+	burst := &console.Burst{DeniedBy: map[string]int64{}}
+	var counting sync.Mutex
+
 	var clients sync.WaitGroup
 	for client := range burstClients {
 		clients.Go(func() {
 			for i := 0; i < burstChecks && time.Since(start) < burstTime; i++ {
-				sent.Add(1)
-				if a, err := p.check(ctx, client, attributes); err != nil {
-					failed.Add(1)
-				} else if a.GetAllowed() {
-					admitted.Add(1)
-					if slices.ContainsFunc(a.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == regional.ByFailure }) {
-						fallbacks.Add(1)
-					}
-				}
+				a, err := p.check(ctx, client, attributes)
+				counting.Lock()
+				countAnswer(burst, a, err)
+				counting.Unlock()
 			}
 		})
 	}
 	clients.Wait()
-	burst := &console.Burst{Sent: sent.Load(), Admitted: admitted.Load(), Fallbacks: fallbacks.Load(), Failed: failed.Load(), Took: time.Since(start)}
+
+	burst.Took = time.Since(start)
 	p.update(func(s *console.PlaygroundState) { s.Burst = burst })
 	return ctx.Err()
+}
+
+func countAnswer(burst *console.Burst, a *weirv1.CheckResponse, err error) {
+	burst.Sent++
+	switch {
+	case err != nil:
+		burst.Failed++
+	case a.GetAllowed():
+		burst.Admitted++
+		if slices.ContainsFunc(a.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == regional.ByFailure }) {
+			burst.Fallbacks++
+		}
+	default:
+		for _, d := range a.GetDecisions() {
+			if !d.GetAllowed() && !d.GetShadow() {
+				burst.DeniedBy[d.GetPolicy()]++
+			}
+		}
+	}
 }

@@ -2,19 +2,26 @@
 
 const refreshMs = 2000;
 const timeoutMs = 30000;
+const draftMs = 300;
 const byId = (id) => document.getElementById(id);
-const controls = (element) => [...element.querySelectorAll("a, button")];
+const controls = (element) => [...element.querySelectorAll("a, button, summary")];
+
+// A row must not move while the user is about to open it, and a form must keep what they have typed.
+const inUse = ":active, [aria-busy], td a:hover, td a:focus-visible, details[open], [data-edited], :is(input, select, textarea):focus";
 
 /** Copies the live parts of a fresh page, keeping the user's focus and selection. */
 function update(page) {
-  for (const part of document.querySelectorAll("[data-live]")) {
+  // The id that guards the forms differs in each answer, and is no reason to replace them.
+  const once = document.querySelector("[name=once]");
+  if (once) page.querySelectorAll("[name=once]").forEach((field) => { field.value = once.value; });
+
+  // Inner parts come first, so that they do not make an outer one differ.
+  for (const part of [...document.querySelectorAll("[data-live]")].reverse()) {
     const fresh = page.getElementById(part.id);
     const selected = !getSelection().isCollapsed && getSelection().containsNode(part, true);
-    // A row must not move while the user is about to open it.
-    const inUse = part.querySelector(":active, [aria-busy], td a:hover, td a:focus-visible");
-    if (!fresh || selected || inUse || fresh.isEqualNode(part)) continue;
+    if (!fresh || selected || part.querySelector(inUse) || fresh.isEqualNode(part)) continue;
     const focused = controls(part).indexOf(document.activeElement);
-    part.replaceChildren(...fresh.childNodes);
+    part.replaceChildren(...fresh.cloneNode(true).childNodes);
     controls(part)[focused]?.focus({ preventScroll: true });
   }
 }
@@ -40,33 +47,70 @@ async function load(url, options) {
 }
 
 async function keepFresh() {
-  const button = byId("pause");
-  button.hidden = false;
-  button.addEventListener("click", () => {
+  const button = byId("pause"); // a page that refreshes only its banner has none
+  button?.removeAttribute("hidden");
+  button?.addEventListener("click", () => {
     button.textContent = button.classList.toggle("paused") ? "Paused" : "Live";
   });
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, refreshMs));
-    if (document.hidden || button.classList.contains("paused")) continue;
+    if (document.hidden || button?.classList.contains("paused")) continue;
     const url = document.body.dataset.refresh;
     const page = await load(url);
     if (page && url === document.body.dataset.refresh) update(page);
   }
 }
 
-/** Marks a submitted form as busy. One with data-stay is sent without leaving the page. */
+/** Marks a submitted form as busy, and does not send it again meanwhile. One with data-stay is sent without leaving the page. */
 async function submit(event) {
   const { target: form, submitter: button } = event;
   if ("download" in form.dataset) return; // the page stays, so nothing would end the busy state
+  if (button?.hasAttribute("aria-busy")) {
+    event.preventDefault();
+    return;
+  }
+
   button?.setAttribute("aria-busy", "true");
-  if (!("stay" in form.dataset)) return;
+  if (!("stay" in form.dataset)) {
+    setTimeout(() => button?.removeAttribute("aria-busy"), timeoutMs); // the user may have stopped the request
+    return;
+  }
+
   event.preventDefault();
-  const page = await load(form.action, { method: "POST", body: new URLSearchParams(new FormData(form, button)) });
+  const body = new URLSearchParams(new FormData(form, button));
+  body.delete("once"); // each press is meant
+  const page = await load(form.action, { method: "POST", body });
   button.removeAttribute("aria-busy");
   if (page) {
     document.body.dataset.refresh = page.body.dataset.refresh;
     update(page);
   }
+}
+
+/** Keeps the editor's text and review in the browser's history, from which Back and Reload restore them. */
+function keepDraft(editor) {
+  const field = (name) => editor.querySelector(`[name=${name}]`);
+  const draft = history.state;
+  if (draft && !("sent" in editor.dataset)) {
+    document.title = draft.title;
+    editor.innerHTML = draft.html;
+    field("yaml").value = draft.yaml;
+    field("message").value = draft.message;
+  }
+
+  const html = editor.innerHTML;
+  let timer;
+  const save = () => {
+    clearTimeout(timer);
+    // This also turns the answer to a form into a plain address, which the browser opens without asking.
+    history.replaceState({ title: document.title, html, yaml: field("yaml").value, message: field("message").value }, "", location.href);
+  };
+  editor.addEventListener("change", save);
+  editor.addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = setTimeout(save, draftMs); // browsers limit the rate of changes to the history
+  });
+  if ("sent" in editor.dataset) save();
 }
 
 /** Adds line numbers, marks the lines with errors, and links the errors to them. */
@@ -102,7 +146,11 @@ function enhanceEditor(text) {
 
 document.addEventListener("submit", submit);
 addEventListener("pageshow", () => document.querySelector("[aria-busy]")?.removeAttribute("aria-busy"));
-if (byId("yaml")) enhanceEditor(byId("yaml"));
+document.addEventListener("input", (event) => event.target.form?.setAttribute("data-edited", ""));
+if (byId("editing")) {
+  keepDraft(byId("editing"));
+  enhanceEditor(byId("yaml"));
+}
 if (document.body.dataset.refresh) keepFresh();
 
 // A copied or reloaded address must not confirm the action again.
