@@ -37,7 +37,7 @@ type shop struct {
 func copyShop(t *testing.T, home string) (project string) {
 	t.Helper()
 	project = filepath.Join(home, "shop")
-	require.NoError(t, harness.Run(exec.CommandContext(t.Context(), "cp", "-RL", "../../examples/compose", project), io.Discard))
+	require.NoError(t, harness.Run(exec.CommandContext(t.Context(), "cp", "-R", "../../examples/compose", project), io.Discard))
 
 	makeSecrets, up, _ := strings.Cut(guide.Read(t, composeGuide).Section(t, "Start it").Blocks(t, "sh")[0], "\n")
 	require.Equal(t, "docker compose up --wait\n", up)
@@ -106,10 +106,8 @@ func (s *shop) databasePassword() string {
 // deploy returns the services that fail, once the others answer.
 func (s *shop) deploy() map[string]error {
 	failed := s.up()
-	if failed["weir-proxy"] == nil {
-		s.awaitHealth("weir-proxy")
-		require.NoError(s.t, s.servers["app"].AwaitListener(s.t.Context(), s.app))
-	}
+	s.awaitHealth("weir-proxy")
+	require.NoError(s.t, s.servers["app"].AwaitListener(s.t.Context(), s.app))
 	return failed
 }
 
@@ -126,11 +124,11 @@ func TestComposeExampleBillsWhatItServes(t *testing.T) {
 		mendPolicies  = "mv good.yaml shop/weir/policies.yaml"
 	)
 
-	t.Log("a first start with a refused file serves nothing")
+	t.Log("a first start with a refused file fails")
 	s.do(breakPolicies)
 	failed := s.deploy()
 	require.ErrorContains(t, failed["weir-policies"], "limit: must be")
-	require.ErrorIs(t, failed["weir-proxy"], errHeldUp)
+	require.ErrorIs(t, failed["weir-applied"], errHeldUp)
 
 	t.Log("the first start")
 	s.do(mendPolicies)
@@ -158,7 +156,7 @@ func TestComposeExampleBillsWhatItServes(t *testing.T) {
 	}
 	s.servers["postgres"].Kill()
 	s.do(breakPolicies + " && cd shop && " + s.page.Section(t, "Redeploy").Blocks(t, "sh")[0])
-	assert.Equal(t, []string{"weir-policies"}, slices.Collect(maps.Keys(s.deploy())))
+	assert.ElementsMatch(t, []string{"weir-policies", "weir-applied"}, slices.Collect(maps.Keys(s.deploy())))
 	s.awaitCommand(t, s.servers["weir"], "command weir explain probe=1 --token-file shop/weir/secrets/proxy-token --server http://"+s.node)
 	assert.Equal(t, strings.TrimSpace(strings.Repeat("200 ", 20)), s.order(s.frontend, "acme", 20))
 
@@ -222,6 +220,12 @@ func (s *shop) assertSecretsStayInFiles() {
 	assert.NotContains(s.t, logOf(s.t, s.servers["weir"]), "WEIR_TOKEN")
 	assert.Equal(s.t, "700", s.do("stat -c %a shop/weir/secrets"))
 	assert.Equal(s.t, "644", s.do("stat -c %a shop/weir/secrets/* | uniq"), "containers read them as other users")
+}
+
+// Compose stops a service while it replaces one of its dependencies.
+func TestComposeExampleKeepsTheSiteUpWithoutWeir(t *testing.T) {
+	services := readExample(t, "../../examples/compose/compose.yaml", t.TempDir())
+	assert.Equal(t, []string{"app"}, slices.Collect(maps.Keys(services["weir-proxy"].DependsOn)))
 }
 
 func TestComposeExampleHasThePlansOfTheFirstGuide(t *testing.T) {

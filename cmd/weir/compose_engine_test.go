@@ -29,6 +29,7 @@ type exampleFile struct {
 type exampleService struct {
 	Image                               string
 	Command, Volumes, Secrets, Profiles []string
+	Entrypoint                          []string
 	Environment                         map[string]string
 	Healthcheck                         struct{ Test []string }
 	Logging                             struct{ Options map[string]string }
@@ -39,12 +40,14 @@ type exampleService struct {
 	mounts []string
 }
 
+// isJob reports whether the service ends by itself.
+func (s exampleService) isJob() bool {
+	return s.Restart == "" && !slices.Contains(s.Entrypoint, "infinity")
+}
+
 type dependencies map[string]dependency
 
-type dependency struct {
-	Condition string
-	Required  *bool
-}
+type dependency struct{ Condition string }
 
 // UnmarshalYAML also reads the short form, a list of names.
 func (d *dependencies) UnmarshalYAML(node *yaml.Node) error {
@@ -63,7 +66,7 @@ func (d *dependencies) UnmarshalYAML(node *yaml.Node) error {
 func readExample(t *testing.T, path, volumes string) map[string]exampleService {
 	t.Helper()
 	var file exampleFile
-	require.NoError(t, yaml.Unmarshal([]byte(guide.Read(t, path).Replace("$$", "$")), &file))
+	require.NoError(t, yaml.Unmarshal([]byte(guide.Read(t, path)), &file))
 	dir := filepath.Dir(path)
 
 	for name, s := range file.Services {
@@ -124,7 +127,7 @@ func (e *engine) entrypoint(name string) []string {
 	if s.Image == "weir" {
 		return e.commandLine(name, append([]string{"weir"}, s.Command...)...)
 	}
-	return e.commandLine(name, s.Command...)
+	return e.commandLine(name, slices.Concat(s.Entrypoint, s.Command)...)
 }
 
 // up starts each stopped service after its dependencies, and returns the errors of those that fail or are held up.
@@ -132,7 +135,7 @@ func (e *engine) up() map[string]error {
 	results := map[string]error{}
 	for _, name := range slices.Sorted(maps.Keys(e.services)) {
 		if len(e.services[name].Profiles) == 0 {
-			require.Equal(e.t, e.services[name].Restart == "", e.isAwaited(name), "--wait expects the end of %s only if a service waits for it", name)
+			require.Equal(e.t, e.services[name].isJob(), e.isAwaited(name), "--wait expects the end of %s only if a service waits for it", name)
 			e.start(name, results)
 		}
 	}
@@ -159,8 +162,7 @@ func (e *engine) start(name string, results map[string]error) {
 	s := e.services[name]
 	for other, d := range s.DependsOn {
 		e.start(other, results)
-		optional := d.Required != nil && !*d.Required
-		if results[other] != nil && !optional {
+		if results[other] != nil {
 			results[name] = errHeldUp
 			return
 		}
@@ -173,7 +175,7 @@ func (e *engine) start(name string, results map[string]error) {
 	line := e.entrypoint(name)
 	server := e.servers[name]
 	switch {
-	case s.Restart == "":
+	case s.isJob():
 		out, err := exec.CommandContext(e.t.Context(), line[0], line[1:]...).CombinedOutput()
 		e.jobLogs.Write(out)
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -69,12 +68,9 @@ func TestTheInvoiceIsCompleteOrHeldBack(t *testing.T) {
 		billed.Store(sent.Overage)
 	}))
 	defer billing.Close()
-	script := string(guide.Read(t, "../../examples/invoice/send-usage.sh"))
 	state := t.TempDir()
 	invoice := func() error {
-		cmd := exec.CommandContext(ctx, "bash", "-c", script)
-		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "WEIR_SERVER=" + coordinator.URL, "WEIR_TOKEN=" + c.Token, "BILLING_URL=" + billing.URL, "STATE_DIR=" + state}
-		return harness.Run(cmd, io.Discard)
+		return harness.Run(c.Command(ctx, "usage", "send", "calls", "--server", coordinator.URL, "--url", billing.URL, "--state-dir", state), io.Discard)
 	}
 	awaitInvoice := func(overage int64) {
 		t.Helper()

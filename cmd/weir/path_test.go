@@ -21,7 +21,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// pathReader follows the path of docs/README.md on one installation. Both regions are on loopback.
+// pathReader follows the path of docs/README.md on one installation, and then adds a second region on loopback.
 type pathReader struct {
 	*machine
 	t *testing.T
@@ -48,8 +48,8 @@ func (m *machine) followPath(t *testing.T, weir *harness.Process, postgres *harn
 	r.remember(fmt.Sprintf("cd %q\n", m.Dir))
 
 	r.turnOnTLS()
-	r.addRegion()
 	r.sendInvoice()
+	r.addRegion()
 }
 
 func (r *pathReader) read(path string) guide.Page {
@@ -79,12 +79,10 @@ func (r *pathReader) await(command, pattern string) {
 	}))
 }
 
-// awaitPlan waits until both nodes apply a policy to a customer, and no longer the catch-all.
+// awaitPlan waits until the node applies a policy to a customer, and no longer the catch-all.
 func (r *pathReader) awaitPlan(customer, policy string) {
 	r.t.Helper()
-	for _, node := range []string{"$NODE", "$NODE2"} {
-		r.await("weir explain "+customer+" --server "+node+" | grep -oE '^("+policy+"|other-plans) '", "^"+policy+"$")
-	}
+	r.await("weir explain "+customer+" --server $NODE | grep -oE '^("+policy+"|other-plans) '", "^"+policy+"$")
 }
 
 func (r *pathReader) restart(name, serve string) {
@@ -155,37 +153,27 @@ func (r *pathReader) sendInvoice() {
 	}))
 	defer billing.Close()
 
-	script, err := filepath.Abs("../../examples/invoice/send-usage.sh")
-	require.NoError(t, err)
-	page := r.read("guides/sell-api-plans.md").Replace("http://localhost:9001", billing.URL, "send-usage.sh", script)
+	page := r.read("guides/sell-api-plans.md").Replace("http://localhost:9001", billing.URL)
 	for i, file := range []string{"plans.yaml", "credits.yaml"} {
 		require.NoError(t, os.WriteFile(filepath.Join(r.Dir, file), []byte(page.Blocks(t, "yaml")[i]), 0o600))
 	}
 
-	definePlans := func(heading string) {
-		page.Section(t, heading).Run(t, r.shell...)
-		r.do(page.Section(t, heading).Blocks(t, "sh")[0])
-	}
-
-	definePlans("Define the plans")
+	page.Section(t, "Define the plans").Run(t, r.shell...)
+	r.do(page.Section(t, "Define the plans").Blocks(t, "sh")[0])
 	r.awaitPlan("globex", "business")
-	page.Section(t, "Use up a quota").Run(t, r.shell...)
+	page.Section(t, "Use the plans").Run(t, r.shell...)
 
-	r.await("weir usage export calls", `contoso,.*,1000,1000,`)
-	page.Section(t, "Sell a top-up").Run(t, r.shell...)
-	page.Section(t, "Read the usage").Run(t, r.shell...)
-
-	definePlans("Sell prepaid credits")
-	r.awaitPlan("umbrella", "flex-credits")
-	page.Section(t, "Spend the credits").Run(t, r.shell...)
-
-	page.Section(t, "Run up an overage").Run(t, r.shell...)
-	r.await("weir usage export calls", "initech")
-	page.Section(t, "Invoice usage").Run(t, append(r.shell, "STATE_DIR="+t.TempDir())...)
+	r.await("weir usage export calls", `(?s)contoso,.*,1000,1000,.*initech`)
+	page.Section(t, "Invoice usage").Run(t, append(r.shell, "WEIR_STATE_DIR="+t.TempDir())...)
 	total, _ := totals.Load(`"customer":"initech"`)
 	assert.Contains(t, total, `"overage":200000`)
 
 	rehearsal, _ := totals.Load(`"customer":"rehearsal"`)
 	values := regexp.MustCompile(`\d+|true|false|initech|rehearsal`)
 	assert.Equal(t, values.ReplaceAllString(fmt.Sprint(total), ""), values.ReplaceAllString(fmt.Sprint(rehearsal), ""), "the rehearsal has the form of a real total")
+
+	page.Section(t, "Sell a top-up").Run(t, r.shell...)
+	page.Section(t, "Sell prepaid credits").Run(t, r.shell...)
+	r.awaitPlan("umbrella", "flex-credits")
+	page.Section(t, "Spend the credits").Run(t, r.shell...)
 }

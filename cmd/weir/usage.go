@@ -22,8 +22,8 @@ import (
 )
 
 func (c *cli) usage() *cobra.Command {
-	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageInclude(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw(),
-		c.usageEnter(), c.usageImport())
+	return group("usage", "Show, export and send the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageInclude(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw(),
+		c.usageEnter(), c.usageImport(), c.usageSend())
 }
 
 func (c *call) usageClient() weirv1connect.UsageServiceClient {
@@ -169,8 +169,8 @@ func (c *cli) usageTop() *cobra.Command {
 const exportHelp = `Write usage for billing to standard output.
 
 Invoice only rows that need no review, from an export that exits with 0 and has no warning.
-A row can need a review without a warning. A terminal shows how many do, and --review marks
-them in CSV; see docs/billing.md.
+A row can need a review without a warning. The column toReview marks it, and a terminal shows
+how many rows do; see docs/billing.md.
 
 Rows are sorted by period, meter and customer. Each appears once, but rows that are not final
 can change while the export runs. start and end are in UTC. includedBy names the policy, override
@@ -202,6 +202,9 @@ func (c *cli) usageExport() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.started = true
 			r.Meter = strings.Join(args, "")
+			if !cmd.Flags().Changed("review") {
+				r.Review = r.GetFormat() != "json" && !r.GetDaily()
+			}
 			r.CountToReview = c.errIsTerminal // scripts take any text there for a warning
 			if !from.IsZero() {
 				r.EndsFrom = timestamppb.New(from)
@@ -218,7 +221,7 @@ func (c *cli) usageExport() *cobra.Command {
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
 	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
-	f.BoolVar(&r.Review, "review", false, "add the column toReview to CSV, which is true for a bill that needs a review")
+	f.BoolVar(&r.Review, "review", true, "add the column toReview to CSV, which is true for a bill that needs a review; off with --daily")
 	f.StringVar(&r.Period, "period", "", "export only this period and its bridge, for example month:2026-12")
 	f.StringVar(&untilFile, "complete-until-file", "", "write the time up to which the export is complete to this file; a terminal shows it anyway")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
@@ -272,7 +275,7 @@ func (c *call) noteRowsToReview(r *weirv1.ExportUsageRequest, rows int64) {
 	}
 
 	fmt.Fprintf(c.err, "note: bills in this export that need a review: %d. Do not invoice them yet.\n", rows)
-	fmt.Fprintf(c.err, "To mark them in CSV, add --review. To see why, run:\n  weir usage include %s --period %s --dry-run\n",
+	fmt.Fprintf(c.err, "To see why, run:\n  weir usage include %s --period %s --dry-run\n",
 		cmp.Or(r.GetMeter(), "METER"), cmp.Or(r.GetPeriod(), "PERIOD"))
 }
 

@@ -62,7 +62,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	require.NoError(t, os.WriteFile(plans, []byte(page.Blocks(t, "yaml")[0]), 0o600))
 	page.Section(t, "Define the plans").Run(t, env...)
 	awaitPlan("", "globex")
-	page.Section(t, "Use up a quota").Run(t, env...)
+	page.Section(t, "Use the plans").Run(t, env...)
 
 	var want webhookEvent
 	require.NoError(t, json.Unmarshal([]byte(page.Blocks(t, "json")[0]), &want))
@@ -73,7 +73,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	require.Equal(t, want.Type, second.Type)
 	require.Subset(t, second.Data, want.Data)
 
-	for _, heading := range []string{"Sell a top-up", "Read the usage", "Upgrade a customer"} {
+	for _, heading := range []string{"Sell a top-up", "Upgrade a customer"} {
 		page.Section(t, heading).Run(t, env...)
 	}
 	require.NoError(t, os.WriteFile(credits, []byte(page.Blocks(t, "yaml")[1]), 0o600))
@@ -131,26 +131,23 @@ func followInvoiceGuide(t *testing.T, coordinator string, local, env []string) {
 		return maps.Clone(overages)
 	}
 
-	script, err := filepath.Abs("../../examples/invoice/send-usage.sh")
-	require.NoError(t, err)
-	job := slices.Concat(local, []string{"http://localhost:9001", billing.URL, "send-usage.sh", script})
+	job := slices.Concat(local, []string{"http://localhost:9001", billing.URL})
 	page := guide.Read(t, "../../docs/guides/sell-api-plans.md").Replace(job...)
 
-	page.Section(t, "Run up an overage").Run(t, env...)
 	require.Eventually(t, func() bool {
 		r, _ := weirv1connect.NewUsageServiceClient(http.DefaultClient, coordinator).GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: []string{"initech"}})
 		return len(r.GetEntries()) == 1
 	}, time.Minute, 50*time.Millisecond)
-	page.Section(t, "Invoice usage").Run(t, slices.Concat(env, []string{"STATE_DIR=" + t.TempDir()})...)
+	page.Section(t, "Invoice usage").Run(t, slices.Concat(env, []string{"WEIR_STATE_DIR=" + t.TempDir()})...)
 	require.Subset(t, sent(), map[string]int64{"contoso": 0, "initech": 200000})
 
 	const mistyped = "for _ in {1..600}; do weir explain globex --server http://localhost:8081 | grep -q 10000000 && break; sleep 0.1; done;"
 	undo := guide.Read(t, "testdata/mistyped.md").Replace("sleep 1;", mistyped, "business.yaml", filepath.Join(t.TempDir(), "business.yaml"))
-	undo.Replace(job...).Run(t, slices.Concat(env, []string{"STATE_DIR=" + t.TempDir()})...)
+	undo.Replace(job...).Run(t, slices.Concat(env, []string{"WEIR_STATE_DIR=" + t.TempDir()})...)
 	require.Subset(t, sent(), map[string]int64{"initech": 0}, "a warning of a mistake does not stop the job")
 }
 
-// receiveWebhooks verifies and decodes events as a billing system would.
+// receiveWebhooks verifies and decodes the events of contoso as a billing system would.
 func receiveWebhooks(t *testing.T, secretFile string) (url string, events chan webhookEvent) {
 	t.Helper()
 	events = make(chan webhookEvent, 100)
@@ -164,7 +161,9 @@ func receiveWebhooks(t *testing.T, secretFile string) (url string, events chan w
 		assert.NoError(t, verifier.Verify(body, r.Header))
 		var event webhookEvent
 		assert.NoError(t, json.Unmarshal(body, &event))
-		events <- event
+		if slices.Contains(event.Data["customer"].([]any), "contoso") {
+			events <- event
+		}
 	}))
 	t.Cleanup(server.Close)
 	return server.URL, events

@@ -75,18 +75,19 @@ services:
     command: [policy, apply, --replace, -f, /policies.yaml]
     volumes:
       - ./policies.yaml:/policies.yaml:ro
+      # `down --volumes` would miss a volume that only an inactive profile uses.
+      - weir-invoices:/var/lib/weir
     depends_on:
       weir: { condition: service_healthy }
 
-  # Succeeds once the node has policies, new or earlier ones. A refused file therefore holds up only a first start.
-  weir-ready:
-    build: jobs
-    command: [curl, --fail, --silent, --show-error, --retry, "10", --retry-delay, "1", --retry-connrefused, "http://weir:8081/readyz"]
-    volumes:
-      # `down --volumes` would miss a volume that only an inactive profile uses.
-      - weir-invoices:/var/lib/invoices
+  # Waits for that job, and does nothing else.
+  weir-applied:
+    image: postgres:18 # yours: any image that has sleep
+    entrypoint: [sleep, infinity]
+    init: true
+    network_mode: none
     depends_on:
-      weir-policies: { condition: service_completed_successfully, required: false }
+      weir-policies: { condition: service_completed_successfully }
     logging: *logging
 
   weir-proxy:
@@ -102,10 +103,8 @@ services:
     ports:
       - 8000:8000 # yours: the port that the app published
     healthcheck: *health
+    # It does not wait for Weir: it bills later what it serves while Weir is down.
     depends_on:
-      weir-ready: { condition: service_completed_successfully }
-      # Compose stops the proxy while it replaces Weir, so that no request passes uncounted.
-      weir: { condition: service_healthy, restart: true }
       app: { condition: service_started } # yours
     stop_grace_period: 30s
     restart: unless-stopped
@@ -116,20 +115,18 @@ services:
     profiles: [weir-jobs]
 
   weir-invoices:
-    build: jobs
+    <<: *weir
     profiles: [weir-jobs]
-    # The script is sourced, so that the token stays out of the environment.
-    command: [bash, -c, "BILLING_TOKEN=$$(cat /run/secrets/weir_billing_token) && . /send-usage.sh"]
+    command: [usage, send, calls, --url, "http://app:3000/totals"] # yours
     environment:
-      BILLING_URL: http://app:3000/totals # yours
-      STATE_DIR: /var/lib/invoices
+      WEIR_BILLING_TOKEN_FILE: /run/secrets/weir_billing_token
+      WEIR_STATE_DIR: /var/lib/weir
       WEIR_SERVER: http://weir:8080
       WEIR_TOKEN_FILE: /run/secrets/weir_invoices_token
     secrets: [weir_invoices_token, weir_billing_token]
     volumes:
-      - ./jobs/send-usage.sh:/send-usage.sh:ro
-      - weir-invoices:/var/lib/invoices
-    logging: *logging
+      # A new volume takes its owner from this folder of the image.
+      - weir-invoices:/var/lib/weir
 
 secrets:
   weir_superuser_password: { file: secrets/postgres-password }

@@ -16,7 +16,7 @@ import (
 	"github.com/weirhq/weir/usage"
 )
 
-// TestMistakesThatNoWarningNamesMustBeMarked in examples gives this warning to send-usage.sh.
+// TestMistakesThatNoWarningNamesMustBeMarked gives this warning to the invoice job.
 func TestARowWhoseCustomerIsNoLineIsCountedAndMarked(t *testing.T) {
 	for _, customer := range []string{"a\nb", "a\r\nb", "a\rb", "a\u2028b", "a\x1bb"} {
 		inJanuary(t, func(t *testing.T, c *company) {

@@ -13,14 +13,13 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/weirhq/weir/internal/base/filelock"
 	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
 )
 
 const lockSuffix = ".lock"
-
-var errLocked = errors.New("another process has the lock")
 
 // Take returns the snapshot that this process may write until it calls release.
 // If the disk allows no lock, that is file itself. logger may be nil.
@@ -66,14 +65,14 @@ func InUse(file string) bool {
 		if err == nil {
 			_ = held.Close()
 		}
-		return errors.Is(err, errLocked)
+		return errors.Is(err, filelock.ErrLocked)
 	})
 }
 
 // collect empties a slot into own, unless its process is running.
 func collect(slot, own string) error {
 	held, err := lock(slot)
-	if errors.Is(err, errLocked) {
+	if errors.Is(err, filelock.ErrLocked) {
 		return nil
 	} else if err != nil {
 		return err
@@ -113,20 +112,11 @@ func lockFirstFree(file string) (slot string, held *os.File, err error) {
 	for number := 1; ; number++ {
 		slot = name(file, number)
 		held, err = lock(slot)
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, filelock.ErrLocked) {
 			return slot, held, err
 		}
 	}
 }
 
 // lock takes a slot until the result is closed, or the process ends.
-func lock(slot string) (*os.File, error) {
-	f, err := os.OpenFile(slot+lockSuffix, os.O_RDWR|os.O_CREATE, 0o600) //nolint:gosec // the operator names the snapshot
-	if err != nil {
-		return nil, err
-	}
-	if err := tryLock(f); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
+func lock(slot string) (*os.File, error) { return filelock.Take(slot + lockSuffix) }

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package slot
+package filelock
 
 import (
 	"errors"

@@ -1,25 +1,22 @@
-package examples_test
+package invoice_test
 
 import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // mistakeIn is the warning of an export about a row of March, as 0.10.0 writes it.
 func mistakeIn(customer string) string {
-	return "warning: a check ran under a raise of business that is taken back, so the row calls, " + customer +
+	return "a check ran under a raise of business that is taken back, so the row calls, " + customer +
 		", March includes too much; to invoice an overage of 7 beyond 100 included, " +
-		"run weir usage include calls --period March, or add --keep to leave the bill\n"
+		"run weir usage include calls --period March, or add --keep to leave the bill"
 }
 
 func TestARowToReviewBecomesAnInvoiceOnlyAfterADecision(t *testing.T) {
@@ -29,9 +26,9 @@ func TestARowToReviewBecomesAnInvoiceOnlyAfterADecision(t *testing.T) {
 	j.rows[1].ToReview = true
 
 	t.Log("while the period runs, its total is sent")
-	out, err := j.command().CombinedOutput()
+	out, err := j.output()
 	require.NoError(t, err)
-	assert.Contains(t, string(out), "2 to review; see weir usage include calls --period March --dry-run")
+	assert.Contains(t, out, "2 to review; see weir usage include calls --period March --dry-run")
 	_, totals, _ := j.seen()
 	assert.Len(t, totals, 3)
 
@@ -56,10 +53,10 @@ func TestARowToReviewIsPrintedIfItIsBilledByHand(t *testing.T) {
 	j.rows[0].ToReview = true
 	j.now = j.now.Add(2 * day)
 
-	out, err := j.command().CombinedOutput()
+	out, err := j.output()
 	require.NoError(t, err, "%s", out)
-	assert.Regexp(t, `bill by hand: \{"customer":"manual".*"final":true`, string(out))
-	assert.Contains(t, string(out), `to review before you bill it: {"customer":"manual"`)
+	assert.Regexp(t, `bill by hand: \{"customer":"manual".*"final":true`, out)
+	assert.Contains(t, out, `to review before you bill it: {"customer":"manual"`)
 	j.assertInvoices(map[string][]int64{"plain March": {20}})
 }
 
@@ -83,14 +80,14 @@ func TestAReviewAfterTheInvoiceDoesNotRepeatIt(t *testing.T) {
 func TestOneCustomersMistakeHoldsUpOnlyTheirInvoice(t *testing.T) {
 	t.Parallel()
 	j := newInvoiceJob(t, "acme", "+49, 30", "bolt")
-	mistakes := "WARNING=" + mistakeIn("acme") + mistakeIn("'+49, 30")
+	mistakes := []string{mistakeIn("acme"), mistakeIn("'+49, 30")}
 
-	for _, other := range []string{"warning: region us lags\n", mistakeIn("nobody")} {
-		require.ErrorContains(t, j.runAfter(2*day, mistakes+other), "usage may be missing; nothing was sent")
+	for _, other := range []string{"region us lags", mistakeIn("nobody")} {
+		require.ErrorContains(t, j.runAfter(2*day, warning(append(mistakes, other)...)), "usage may be missing; nothing was sent")
 	}
 	j.assertInvoices(map[string][]int64{})
 
-	require.ErrorContains(t, j.runAfter(time.Hour, mistakes), "Invoices held back: 2")
+	require.ErrorContains(t, j.runAfter(time.Hour, warning(mistakes...)), "Invoices held back: 2")
 	j.assertInvoices(map[string][]int64{"bolt March": {30}})
 
 	require.NoError(t, j.runAfter(time.Hour))
@@ -99,7 +96,7 @@ func TestOneCustomersMistakeHoldsUpOnlyTheirInvoice(t *testing.T) {
 
 func TestMistakesThatNoWarningNamesMustBeMarked(t *testing.T) {
 	t.Parallel()
-	const unnamed = "WARNING=warning: 1 more rows include too much; see weir usage include --dry-run\n"
+	unnamed := warning("1 more rows include too much; see weir usage include --dry-run")
 	j := newInvoiceJob(t, "acme", "bolt")
 	j.rows[0].ToReview = true
 	require.ErrorContains(t, j.runAfter(2*day, unnamed), "nothing was sent", "0.10.0 does not mark them all")
@@ -120,7 +117,7 @@ func TestTheInvoiceJobContinuesFromTheStateOfRelease010(t *testing.T) {
 		totals = append(totals, fmt.Sprintf(saved, row.Customer[0], row.Overage, i))
 	}
 	for name, text := range map[string]string{
-		"totals":  `{"since":"2027-03-31T00:00:00Z","version":1806710400,"totals":[` + strings.Join(totals, ",") + "]}",
+		"totals":  `{"since":"2027-03-31","version":1806710400,"totals":[` + strings.Join(totals, ",") + "]}",
 		"answers": "calls-1806710400-0 sent\ncalls-1806710400-1 failed\n",
 		"by-hand": "manual\n",
 		"url":     j.url,
@@ -135,24 +132,4 @@ func TestTheInvoiceJobContinuesFromTheStateOfRelease010(t *testing.T) {
 	require.NoError(t, j.runAfter(time.Hour))
 	j.assertInvoices(map[string][]int64{"failed March": {20}, "doubtful March": {30}})
 	assert.Equal(t, map[string]bool{"calls-1806710400-1": true, "calls-1806710400-2": true}, j.billing.keys)
-}
-
-// A quadratic step would take jq 1.6 about an hour. All are billed by hand, which spares the requests.
-func TestTheInvoiceJobTakes100000Rows(t *testing.T) {
-	t.Parallel()
-	customers := make([]string, 100_000)
-	for i := range customers {
-		customers[i] = strconv.Itoa(i)
-	}
-	j := newInvoiceJob(t, customers...)
-	require.NoError(t, os.WriteFile(filepath.Join(j.dir, "by-hand"), []byte(strings.Join(customers, "\n")), 0o600))
-
-	out, err := harness.Output(j.command())
-	require.NoError(t, err)
-	assert.Equal(t, len(customers), strings.Count(out, "bill by hand"))
-
-	j.rows[7].Overage++
-	out, err = harness.Output(j.command("WARNING=" + mistakeIn("9")))
-	require.NoError(t, err)
-	assert.Equal(t, 1, strings.Count(out, "bill by hand"))
 }

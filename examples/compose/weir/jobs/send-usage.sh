@@ -1,1 +1,0 @@
-../../../invoice/send-usage.sh
