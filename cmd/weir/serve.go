@@ -26,11 +26,11 @@ func (c *cli) servers() (commands []*cobra.Command) {
 			Run(ctx context.Context) error
 		}
 	}{
-		{"serve", "Run a node and a coordinator in one process, for one machine", "info", single},
-		{"regional", "Run a limiter node", "info", &app.RegionalConfig{}},
+		{"serve", "Run a node and a coordinator in one process, for one machine", "info", &app.WithApp{Server: single}},
+		{"regional", "Run a limiter node", "info", &app.WithApp{Server: &app.RegionalConfig{}}},
 		{"coordinator", "Run a coordinator", "info", &app.CoordinatorConfig{}},
 		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", "info", &app.ProxyConfig{}},
-		{"dev", "Run a coordinator and three regions in this process, to try Weir", "warn", &dev.Config{Out: c.out}},
+		{"dev", "Run a coordinator and three regions in this process, to try Weir", "warn", &app.WithApp{Server: &dev.Config{Out: c.out}}},
 	} {
 		var profiles profiler
 		var log serverLog

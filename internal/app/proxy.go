@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/app/member"
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/trace/export"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/model/httpfields"
@@ -28,7 +29,7 @@ import (
 // interruptGrace is how long requests may take to finish after Ctrl-C.
 const interruptGrace = 2 * time.Second
 
-// proxyProcess is a running weir proxy.
+// proxyProcess is a running weir proxy, alone or beside a node.
 type proxyProcess struct {
 	*ProxyConfig
 	protection   member.Protection
@@ -36,29 +37,52 @@ type proxyProcess struct {
 	registry     *prometheus.Registry
 	tokenProbe   *tokenProbe
 	proxy        *proxy.Proxy
+	// local is the node of this process, if it has one.
+	local *LocalNode
+
+	callers, admin net.Listener
 }
 
 // Run serves until ctx ends.
 func (c *ProxyConfig) Run(ctx context.Context) error {
 	p := &proxyProcess{ProxyConfig: c, registry: newRegistry()}
+	closePorts, err := p.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer closePorts()
+
+	pacing, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	go background.Run(func() { paceGC(pacing, nodeGrowth(func() float64 { return 0 })) })
+	return p.serve(ctx)
+}
+
+// open builds the handler, and takes the ports.
+func (p *proxyProcess) open(ctx context.Context) (closePorts func(), err error) {
 	if err := p.load(); err != nil {
-		return err
+		return nil, err
 	}
 
-	callers, err := member.Listen(ctx, "listen", c.listen)
+	p.callers, err = member.Listen(ctx, "listen", p.listen)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { _ = callers.Close() }()
-	admin, err := member.Listen(ctx, "admin-listen", c.adminListen)
+	p.admin, err = member.Listen(ctx, "admin-listen", p.adminListen)
 	if err != nil {
-		return err
+		return nil, errors.Join(err, p.callers.Close())
 	}
-	defer func() { _ = admin.Close() }()
 
-	slog.InfoContext(ctx, "proxy is up", "listen", p.protection.Scheme()+callers.Addr().String(), "admin", admin.Addr().String(),
-		"app", c.app, "nodes", strings.Join(c.nodes, ","))
-	return p.serve(ctx, p.protection.Listener(callers), admin)
+	nodes := strings.Join(p.nodes, ",")
+	if p.local != nil {
+		nodes = "this process"
+	}
+	slog.InfoContext(ctx, "proxy is up", "listen", p.protection.Scheme()+p.callers.Addr().String(), "admin", p.admin.Addr().String(), "app", p.app, "nodes", nodes)
+
+	return func() {
+		_ = p.callers.Close()
+		_ = p.admin.Close()
+	}, nil
 }
 
 // load validates the flags, reads their files, and builds the handler.
@@ -99,6 +123,10 @@ func (p *proxyProcess) reloadToken() error {
 }
 
 func (p *proxyProcess) dialNodes() (middleware.Node, error) {
+	if p.local != nil {
+		return p.local, nil
+	}
+
 	var secured []string
 	for _, text := range p.nodes {
 		u, err := serverURL("node", text, "http://localhost:8081")
@@ -141,7 +169,7 @@ func (p *proxyProcess) adminEndpoints(signal context.Context) http.Handler {
 }
 
 // serve runs the listeners until signal ends. The admin endpoints and the reloads last until the requests have finished.
-func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener) error {
+func (p *proxyProcess) serve(signal context.Context) error {
 	host, _ := os.Hostname()
 	traces := export.Start(signal, "", host)
 	defer traces.Stop()
@@ -158,15 +186,11 @@ func (p *proxyProcess) serve(signal context.Context, callers, admin net.Listener
 	group.Go(func() error { watch.Run(running); return nil })
 	group.Go(func() error { p.tokenProbe.run(running); return nil })
 	group.Go(settings.ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
-	group.Go(func() error { return serve.HTTP(running, admin, endpoints) })
-	group.Go(func() error {
-		paceGC(running, nodeGrowth(func() float64 { return 0 }))
-		return nil
-	})
+	group.Go(func() error { return serve.HTTP(running, p.admin, endpoints) })
 
 	server := proxy.NewServer(closeConnectionsAfter(signal, traces.Proxy(p.proxy)))
 	group.Go(func() error {
-		if err := proxy.Serve(server, callers, p.registry); !errors.Is(err, http.ErrServerClosed) {
+		if err := p.proxy.Serve(server, p.protection.Listener(p.callers), p.registry); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil

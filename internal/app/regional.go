@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/app/assembly"
 	"github.com/weirhq/weir/internal/app/member"
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/base/trace/export"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/quota"
@@ -28,6 +29,15 @@ type RegionalConfig struct {
 	Gateways   GatewayConfig
 	// Started, if set, is called when the node has its ports.
 	Started func()
+
+	// local is nil without --app.
+	local *LocalNode
+}
+
+// ServeApp lets the proxy of this process call the node. Each gets half of the memory limit.
+func (c *RegionalConfig) ServeApp(node *LocalNode) {
+	c.local = node
+	c.Memory = memory.Budget(memory.Budget(0).Bytes() / 2)
 }
 
 // Register adds the flags.
@@ -108,6 +118,12 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 
 	running, release := afterDelay(ctx, loaded.Name(), c.ShutdownDelay)
 	defer release()
+	if c.local != nil {
+		var stop context.CancelFunc
+		running, stop = c.local.outlastProxy(running)
+		defer stop()
+	}
+
 	n, err := loaded.Join(running, newRegistry(), l, native.Addr())
 	if err != nil {
 		return err
@@ -134,10 +150,17 @@ func (c *RegionalConfig) serve(ctx, signal context.Context, n *assembly.Node, na
 	})
 	serving := n.Start(ctx, signal, group, traces.Handler)
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
+	if c.local != nil {
+		c.local.use(&n.Service.Limiter)
+	}
 	if c.Started != nil {
 		c.Started()
 	}
+
 	err := group.Wait()
+	if c.local != nil {
+		c.local.use(nil)
+	}
 
 	if terminated, ok := errors.AsType[TerminatedError](context.Cause(signal)); ok {
 		n.TakeGraceFrom(terminated.At)

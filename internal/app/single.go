@@ -70,6 +70,9 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines, and needs --auth")
 }
 
+// ServeApp lets the proxy of this process call the node.
+func (c *SingleConfig) ServeApp(node *LocalNode) { c.node.ServeApp(node) }
+
 // connect completes the addresses, gives the coordinator the settings that both parts share, and points the node at it.
 func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 	if err := CheckBind(c.bind); err != nil {
@@ -163,7 +166,7 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 	// A node that has policies can enforce them, so it waits neither for the database nor for a migration.
 	hasPolicies := before.Set.Revision > 0
 	if !hasPolicies {
-		if err := c.coordinator.Database.Await(ctx); err != nil {
+		if err := c.awaitDatabase(ctx); err != nil {
 			return err
 		}
 		hasPolicies = c.coordinator.Database.hasPolicies(ctx)
@@ -189,6 +192,17 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 	group.Go(func() error { defer stop(); return c.node.Run(ctx) })
 	slog.Info("starting a node and a coordinator", "console", coordinatorURL+"/console/")
 	return group.Wait()
+}
+
+// awaitDatabase does not give up while the process serves an app, whose site would go down with it.
+func (c *SingleConfig) awaitDatabase(ctx context.Context) error {
+	for {
+		err := c.coordinator.Database.Await(ctx)
+		if err == nil || c.node.local == nil || ctx.Err() != nil {
+			return err
+		}
+		slog.WarnContext(ctx, "serving the app without limits until PostgreSQL is up", "error", err)
+	}
 }
 
 // migrationHeadStart lets a migration that nothing holds up finish before the coordinator needs its tables.

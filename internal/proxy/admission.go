@@ -38,13 +38,16 @@ type admission struct {
 
 // Serve runs a server of NewServer within the process's limits of memory and file descriptors, and registers the metrics of that.
 // l may be a TLS listener. The result is that of http.Server.Serve.
-func Serve(server *http.Server, l net.Listener, reg prometheus.Registerer) error {
+func (p *Proxy) Serve(server *http.Server, l net.Listener, reg prometheus.Registerer) error {
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		return fmt.Errorf("read the limit of open files: %w", err)
 	}
 
 	process := amount{bytes: memory.Budget(0).Bytes(), descriptors: int64(min(files.Cur, math.MaxInt32))}
+	if p.config.BesideNode {
+		process = process.part(2)
+	}
 	return server.Serve(newAdmission(server, callersPart(process), reg).listener(l))
 }
 

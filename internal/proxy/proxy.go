@@ -26,6 +26,9 @@ import (
 	"github.com/weirhq/weir/middleware"
 )
 
+// AppPrefix begins the name of a flag that a node in the same process has too.
+const AppPrefix = "app-"
+
 // Config configures a Proxy. Errors name the flags of weir proxy.
 type Config struct {
 	// App is an http or https URL without a path, or unix: and the path of a socket. AppTLS may be nil.
@@ -34,6 +37,8 @@ type Config struct {
 	Node   middleware.Node
 	// CheckTimeout is as in middleware.Config.
 	CheckTimeout time.Duration
+	// BesideNode says that a node has the other half of the process's memory and file descriptors, and flags of the same names.
+	BesideNode bool
 
 	// KeyHeader is as in middleware.Config.
 	KeyHeader string
@@ -115,6 +120,14 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 	p.limiter = limiter
 	p.aborted, p.abort = context.WithCancel(context.Background())
 	return p, nil
+}
+
+// flag returns the name of a flag that a node has too.
+func (p *Proxy) flag(name string) string {
+	if p.config.BesideNode {
+		return "--" + AppPrefix + name
+	}
+	return "--" + name
 }
 
 // DialApp reports whether the app accepts a connection. It sends no request.

@@ -37,7 +37,7 @@ func (p *Proxy) peerOf(r *http.Request) peer {
 	namesClient := slices.ContainsFunc(clientHeaders, func(name string) bool { return len(r.Header[name]) > 0 })
 	if !listed && namesClient && headers.Private.Trust(address) {
 		p.log.Warn(r.Context(), "ignoring X-Forwarded-For, X-Real-IP and True-Client-IP; "+
-			"if the peer is your gateway or load balancer, and sets X-Forwarded-For, list it in --trusted-proxies; "+
+			"if the peer is your gateway or load balancer, and sets X-Forwarded-For, list it in "+p.flag("trusted-proxies")+"; "+
 			"do not list a Docker bridge, whose port proxy passes on what clients send", "peer", address)
 	}
 	return peer{address, listed}

@@ -90,7 +90,7 @@ func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
 	p.drain(grace, server)
 
 	if open := p.inFlight.Load(); open > 0 {
-		slog.WarnContext(grace, "cutting off the requests that are still open; --shutdown-grace sets their time after SIGTERM", "requests", open)
+		slog.WarnContext(grace, "cutting off the requests that are still open; a flag sets their time after SIGTERM", "flag", p.flag("shutdown-grace"), "requests", open)
 	}
 
 	// The app's side ends first, so that a request without an answer gets its 502 and its refund.

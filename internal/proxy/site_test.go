@@ -114,7 +114,7 @@ func startSite(t *testing.T, node *harness.Server, app http.HandlerFunc, changes
 	if c.callerTLS != nil {
 		l = tls.NewListener(l, c.callerTLS)
 	}
-	go func() { _ = Serve(s.server, l, prometheus.NewRegistry()) }()
+	go func() { _ = s.Serve(s.server, l, prometheus.NewRegistry()) }()
 	t.Cleanup(func() {
 		s.abort()
 		_ = s.server.Close()

@@ -50,7 +50,13 @@ type Config struct {
 	Traffic       bool
 	StoreDeadline time.Duration
 	Out           io.Writer
+
+	// local is nil without --app.
+	local *app.LocalNode
 }
+
+// ServeApp lets the proxy of this process call the node of the first region.
+func (c *Config) ServeApp(node *app.LocalNode) { c.local = node }
 
 // Register adds the flags.
 func (c *Config) Register(f *pflag.FlagSet) {
@@ -99,6 +105,9 @@ func (c *Config) Run(ctx context.Context) error {
 		node.Auth = "none"
 		node.Advertise = "http://" + address(i+1)
 		node.Redis, node.StoreDeadline, node.InProcess = []string{redis.Addr()}, cmp.Or(c.StoreDeadline, devStoreDeadline), true
+		if i == 0 && c.local != nil {
+			node.ServeApp(c.local)
+		}
 		r := &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, node.Advertise)}
 		r.config.Started, r.awaitStart = startSignal()
 		sim.regions = append(sim.regions, r)

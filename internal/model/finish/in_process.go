@@ -11,8 +11,8 @@ import (
 	"github.com/weirhq/weir/internal/model/nodeapi"
 )
 
-// ownNodes are the packages of the nodes that run inside a service. A client that imported them would link a whole node.
-var ownNodes = []string{"github.com/weirhq/weir/embedded", "github.com/weirhq/weir/embedded/inprocess"}
+// ownNodes are the packages of the nodes that run in their client's process. A client that imported them would link a whole node.
+var ownNodes = []string{"github.com/weirhq/weir/embedded", "github.com/weirhq/weir/embedded/inprocess", "github.com/weirhq/weir/internal/app"}
 
 // InProcess returns the Finish of one of Weir's own nodes inside a service, or nil.
 // A program's wrapper may inherit the method, but its own Release, Settle and Refund must not be skipped.

@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/rpc/client/backlog"
 	"github.com/weirhq/weir/internal/rpc/client/finishes"
 	"github.com/weirhq/weir/internal/rpc/client/nodes"
+	"github.com/weirhq/weir/quota"
 )
 
 // DefaultTimeout is how long an incoming request waits for the answer to its check.
@@ -166,7 +167,7 @@ func (c *Client) send(ctx context.Context, check *weirv1.CheckRequest, call func
 		if !res.GetAllowed() {
 			outcome = backlog.Denied
 		}
-	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, backlog.ErrOverloaded):
+	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, backlog.ErrOverloaded), errors.Is(err, quota.ErrOverloaded):
 		c.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", c.shed.Add(1), "error", err)
 		outcome = backlog.Overloaded
 		if !errors.Is(err, backlog.ErrOverloaded) {

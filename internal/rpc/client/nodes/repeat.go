@@ -37,7 +37,8 @@ func TokenRefused(err error) bool {
 func Uncharged(err error) bool {
 	code := connect.CodeOf(err)
 	denied := code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied
-	return unsent(err) || Invalid(err) || denied || (connect.IsWireError(err) && refusesUncharged(code))
+	inProcess := errors.Is(err, quota.ErrUnavailable) || errors.Is(err, quota.ErrOverloaded)
+	return unsent(err) || Invalid(err) || denied || inProcess || (connect.IsWireError(err) && refusesUncharged(code))
 }
 
 // refusesUncharged reports a code that a node sends before it charges.
