@@ -122,8 +122,9 @@ docs: ## regenerate the reference pages
 	go test ./cmd/weir -run '^TestReferenceOf' -update
 	go test -tags interop ./clients -run '^TestInteropTableOfFrameworks' -update
 
-screenshot: ## renew docs/console.png; PAGES=DIR also saves every page, light, dark and narrow (needs Chromium)
-	WEIR_SCREENSHOT=$(abspath docs/console.png) WEIR_SCREENSHOT_PAGES=$(abspath $(PAGES)) go test -count=1 -run 'TestConsoleTour$(if $(PAGES),|TestConsoleInChromium)' ./internal/app
+screenshot: ## renew the manual's pictures; PAGES=DIR also saves every page, light, dark and narrow (needs Chromium)
+	WEIR_SCREENSHOT=$(abspath docs/console.png) WEIR_SCREENSHOT_BREAKDOWN=$(abspath docs/breakdown.png) WEIR_SCREENSHOT_PAGES=$(abspath $(PAGES)) \
+		go test -count=1 -run 'TestConsoleTour|TestConsoleShowsABreakdown$(if $(PAGES),|TestConsoleInChromium)' ./internal/app
 
 checkgenerate: ## fail if gen/ is out of date
 	scripts/generate.sh --check

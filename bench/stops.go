@@ -20,7 +20,7 @@ const (
 // thinnedRates are the checks a minute of the smaller companies that each trace also stands for.
 var thinnedRates = []float64{50, 10, 2}
 
-// replayStops measures the rule of traffic-stopped on real traffic, for docs/traffic.md.
+// replayStops measures the rule of traffic-stopped on real traffic, for docs/design/traffic.md.
 func replayStops(t *lab.Trial, f *lab.Flags) {
 	file := f.String("traces", "", "JSON `file`, which may be gzipped, with a list of {name, start, minutesPerBin, requests}")
 	cuts := f.Int("cuts", 200, "stops at random times in each series")

@@ -15,17 +15,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testUsagePage has a customer whose name is markup read their usage in Chromium.
+// testUsagePage has a customer whose name and route are markup read their usage in Chromium.
 func (s shop) testUsagePage(t *testing.T, address, customer string) {
 	t.Helper()
 	const name = "<b>Ä</b> &amp; Co"
 	signUp := address + "/signup/" + customer + "?name=" + url.QueryEscape(name)
 	key := strings.Trim(run(t, exec.CommandContext(t.Context(), "curl", "-sf", "-X", "POST", signUp)), `"`)
 
-	s.charge(t, customer, "starter", 42)
+	const route = "GET /<img src=x>"
+	s.charge(t, customer, "starter", 40)
+	run(t, s.cluster.Command(t.Context(), "check", "customer="+customer, "route="+route, "--cost", "2", "--server", s.node))
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		out, _ := exec.CommandContext(t.Context(), "curl", "-s", "-H", "X-Api-Key: "+key, address+"/account/usage").Output()
 		assert.Regexp(c, `"days":\[\{"day":"[-\d]{10}","used":42\}\]`, string(out))
+		assert.NotContains(c, string(out), "remainder")
 	}, 2*time.Minute, 500*time.Millisecond)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -48,4 +51,5 @@ func (s shop) testUsagePage(t *testing.T, address, customer string) {
 	assert.Contains(t, text, name)
 	assert.Contains(t, text, "42 used in this period, 958 left")
 	assert.Regexp(t, `\d{4}-\d\d-\d\d\s+42`, text)
+	assert.Regexp(t, `route\s+Used\s+40\s+`+route+`\s+2`, text)
 }

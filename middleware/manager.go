@@ -51,9 +51,9 @@ func DialManager(c DialConfig) (*Manager, error) {
 		app:       appv1connect.NewAppServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
 		customers: weirv1connect.NewCustomerServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
 		policies:  weirv1connect.NewPolicyServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
+		usage:     weirv1connect.NewUsageServiceClient(p, nodes.PlaceholderURL, connect.WithProtoJSON()),
 
 		blocks: weirv1connect.NewBlockServiceClient(p, nodes.PlaceholderURL),
-		usage:  weirv1connect.NewUsageServiceClient(p, nodes.PlaceholderURL),
 		grants: weirv1connect.NewGrantServiceClient(p, nodes.PlaceholderURL),
 	}, nil
 }
@@ -120,7 +120,7 @@ func (m *Manager) GetBalance(ctx context.Context, r *weirv1.GetBalanceRequest) (
 }
 
 // GetUsage returns a page of a customer's periods on a meter, newest first, as the nodes last reported them.
-// Daily adds the usage of each day.
+// Daily adds the usage of each day, and Breakdown that of each combination of the quota's breakdown.
 func (m *Manager) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (*weirv1.GetUsageResponse, error) {
 	return m.usage.GetUsage(ctx, r)
 }

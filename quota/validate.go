@@ -185,7 +185,7 @@ func (c *checks) selection(p *Policy) {
 	key := slices.Sorted(slices.Values(p.Key))
 	for i, a := range p.Secret {
 		_, inKey := slices.BinarySearch(key, a)
-		c.want(inKey, fmt.Sprintf("secret[%d]", i), "is not in the key", "list only key attributes: no others are stored")
+		c.want(inKey || slices.Contains(p.Breakdown, a), fmt.Sprintf("secret[%d]", i), "is not in the key or the breakdown", "list only their attributes: no others are stored")
 	}
 	c.want(p.OnMissingKey == "" || len(p.Key) > 0, "onMissingKey", "has no effect without a key", "add a key, or remove the field")
 }

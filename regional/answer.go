@@ -115,6 +115,9 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 	if a.Allowed && !k.Look {
 		l.receipts.addTo(k, result, &a)
 	}
+	if a.Allowed && !k.Look && result == admitted {
+		l.planner.breakDownCheck(k)
+	}
 	if result == repeated {
 		repeatOverflows(k, &a)
 	}

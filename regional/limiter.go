@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/subject"
+	"github.com/weirhq/weir/internal/node/breakdowns"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/node/recent"
 	"github.com/weirhq/weir/quota"
@@ -45,6 +46,8 @@ type Config struct {
 	Blocks *block.Set
 	// Recent, unless nil, remembers the key values of checks for Weir's own nodes.
 	Recent *recent.Limits
+	// Breakdowns, unless nil, sums the usage of quotas by attributes for Weir's own nodes.
+	Breakdowns *breakdowns.Tally
 	// NodeLogger replaces the default logger.
 	NodeLogger *slog.Logger
 	// NodeMemory replaces Go's memory limit in the bounds of queues.
@@ -208,6 +211,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 	if x != nil {
 		next.withUnlimited = sync.OnceValue(func() *quota.Index { return subject.IndexAll(x.Set()) })
 		next.secrets = subject.SecretsOf(x.Set().Policies)
+		l.Breakdowns.SetPolicies(x.Set().Policies)
 		for _, p := range x.Set().Policies {
 			next.units[p.Unit] = true
 			if p.Algorithm == quota.Quota {

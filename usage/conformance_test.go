@@ -53,6 +53,9 @@ func TestConformance(t *testing.T) {
 			"the whole record returns":        testWholeRecord,
 			"unused records leave no row":     testUnusedRecords,
 			"usage is split by day":           testDays,
+			"breakdowns converge":             testConcurrentBreakdowns,
+			"breakdowns are exported as text": testBreakdownExport,
+			"breakdowns expire":               testBreakdownRetention,
 			"grants are withdrawn once":       testWithdrawals,
 			"lost grants count once":          testLostGrants,
 			"deliveries are retried":          testRetries,
@@ -64,7 +67,7 @@ func TestConformance(t *testing.T) {
 	t.Run("PostgreSQL through PgBouncer", func(t *testing.T) {
 		pool := openPool(t, testenv.PgBouncer(t, testenv.Postgres(t)))
 		run(t, func(t *testing.T) usage.Store {
-			_, err := pool.Exec(t.Context(), `TRUNCATE usage_entries, usage_events CASCADE`)
+			_, err := pool.Exec(t.Context(), `TRUNCATE usage_entries, usage_events, breakdowns CASCADE`)
 			require.NoError(t, err)
 			return postgres.New(pool)
 		})

@@ -2,7 +2,6 @@ package usage
 
 import (
 	"context"
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -30,6 +29,8 @@ type ExportRequest struct {
 	Format Format
 	// Daily asks for one DailySummary per entry and day, in place of one Summary per entry.
 	Daily bool
+	// Breakdown splits each entry or day by the attributes in its quota's breakdown. It is for Weir's own use.
+	Breakdown bool `json:"-"`
 	// Names, if set, returns the column name for each of some entries. It is for Weir's own use.
 	Names func(context.Context, []Entry) ([]string, error) `json:"-"`
 	// Review adds the column toReview to a CSV file. It is for Weir's own use.
@@ -62,59 +63,35 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	if err := l.checkFilter(ctx, r.Filter); err != nil {
 		return nil, err
 	}
-	if r.Format != CSV && r.Format != JSON {
-		return nil, fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, r.Format)
-	}
-	if r.Review && r.Daily {
-		return nil, fmt.Errorf("%w: review: marks whole periods, so it cannot be combined with daily; leave one of them out", quota.ErrInvalid)
+	if err := r.check(); err != nil {
+		return nil, err
 	}
 	doubts, err := l.gaps.FindDoubts(ctx, r.Filter.selection())
 	if err != nil {
 		return nil, err
 	}
-	reading, err := l.bills.Read(ctx)
+	expired, err := l.retentionWarnings(ctx, r.Filter, time.Now())
 	if err != nil {
 		return nil, err
 	}
-
-	now := time.Now()
-	expired, err := l.retentionWarnings(ctx, r.Filter, now)
+	content, err := l.contentOf(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 
 	var file rowWriter = &jsonWriter{w: w}
 	if r.Format == CSV {
-		file = newCSVWriter(w, r)
+		file = newCSVWriter(w, content.header(), r.Names != nil)
 	}
-	renamed := renames{}
 	write := func(entries []Entry) error {
+		for _, e := range entries {
+			doubts.Check(e.Account)
+		}
 		names, err := r.namesOf(ctx, entries)
 		if err != nil {
 			return err
 		}
-		bills, err := r.billsOf(ctx, reading, entries)
-		if err != nil {
-			return err
-		}
-
-		for i, e := range entries {
-			doubts.Check(e.Account)
-			rows, err := e.rows(r, now, bills[i], reading, names[i])
-			if err != nil {
-				return err
-			}
-			if r.OnReview != nil && len(rows) > 0 && bills[i].ToReview() {
-				r.OnReview()
-			}
-			for _, row := range rows {
-				renamed.add(e)
-				if err := file.write(row); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
+		return content.write(ctx, file, entries, names)
 	}
 
 	for _, f := range r.withBridge() {
@@ -122,7 +99,85 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			return nil, err
 		}
 	}
-	return slices.Concat(expired, doubts.Warnings(), reading.Warnings(), renamed.warnings()), file.close()
+	return slices.Concat(expired, doubts.Warnings(), content.warnings()), file.close()
+}
+
+func (r ExportRequest) check() error {
+	switch {
+	case r.Format != CSV && r.Format != JSON:
+		return fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, r.Format)
+	case r.Review && r.Daily:
+		return fmt.Errorf("%w: review: marks whole periods, so it cannot be combined with daily; leave one of them out", quota.ErrInvalid)
+	case r.Review && r.Breakdown:
+		return fmt.Errorf("%w: review: marks whole periods, so it cannot be combined with breakdown; leave one of them out", quota.ErrInvalid)
+	}
+	return nil
+}
+
+// exportContent turns the entries of an export into rows.
+type exportContent interface {
+	// header names the cells in CSV, apart from the customer's name.
+	header() []string
+	write(ctx context.Context, file rowWriter, entries []Entry, names []nameColumn) error
+	// warnings concern the entries that were written.
+	warnings() []string
+}
+
+func (l *Ledger) contentOf(ctx context.Context, r ExportRequest) (exportContent, error) {
+	if r.Breakdown {
+		return l.newBreakdownContent(ctx, r)
+	}
+	reading, err := l.bills.Read(ctx)
+	return billContent{request: r, reading: reading, now: time.Now(), renamed: renames{}}, err
+}
+
+// billContent has a row for each entry, or for each of its days.
+type billContent struct {
+	request ExportRequest
+	reading *bill.Reading
+	now     time.Time
+	renamed renames
+}
+
+func (c billContent) header() []string {
+	if c.request.Daily {
+		return []string{"meter", "customer", "period", "day", "unit", "used", "final"}
+	}
+
+	header := []string{"meter", "customer", "period", "start", "end", "policy", "unit", "used", "limit", "granted", "waived", "overage", "final", "included", "includedBy"}
+	if c.request.Review {
+		header = append(header, "toReview")
+	}
+	return header
+}
+
+func (c billContent) write(ctx context.Context, file rowWriter, entries []Entry, names []nameColumn) error {
+	r := c.request
+	bills, err := r.billsOf(ctx, c.reading, entries)
+	if err != nil {
+		return err
+	}
+
+	for i, e := range entries {
+		rows, err := e.rows(r, c.now, bills[i], c.reading, names[i])
+		if err != nil {
+			return err
+		}
+		if r.OnReview != nil && len(rows) > 0 && bills[i].ToReview() {
+			r.OnReview()
+		}
+		for _, row := range rows {
+			c.renamed.add(e)
+			if err := file.write(row); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c billContent) warnings() []string {
+	return slices.Concat(c.reading.Warnings(), c.renamed.warnings())
 }
 
 // withBridge returns a filter for each label that an export takes.
@@ -200,7 +255,7 @@ type dayRow struct {
 	nameColumn
 }
 
-// row is a periodRow or a dayRow.
+// row is a periodRow, a dayRow or a breakdownRow.
 type row interface{ cells() []string }
 
 func (e Entry) rows(r ExportRequest, now time.Time, billed *bill.Verdict, reading *bill.Reading, name nameColumn) (rows []row, err error) {
@@ -217,64 +272,6 @@ func (e Entry) rows(r ExportRequest, now time.Time, billed *bill.Verdict, readin
 		rows = append(rows, dayRow{day, name})
 	}
 	return rows, nil
-}
-
-type rowWriter interface {
-	write(r row) error
-	close() error
-}
-
-// jsonWriter writes an array with one element per line. A truncated export does not parse.
-type jsonWriter struct {
-	w      io.Writer
-	opened bool
-}
-
-func (j *jsonWriter) write(r row) error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	separator := ","
-	if !j.opened {
-		separator, j.opened = "[", true
-	}
-	_, err = fmt.Fprintf(j.w, "%s\n%s", separator, text)
-	return err
-}
-
-func (j *jsonWriter) close() error {
-	end := "\n]\n"
-	if !j.opened {
-		end = "[" + end
-	}
-	_, err := io.WriteString(j.w, end)
-	return err
-}
-
-type csvWriter struct{ w *csv.Writer }
-
-func newCSVWriter(w io.Writer, r ExportRequest) csvWriter {
-	header := []string{"meter", "customer", "period", "start", "end", "policy", "unit", "used", "limit", "granted", "waived", "overage", "final", "included", "includedBy"}
-	if r.Daily {
-		header = []string{"meter", "customer", "period", "day", "unit", "used", "final"}
-	}
-	if r.Review {
-		header = append(header, "toReview")
-	}
-	if r.Names != nil {
-		header = append(header, "name")
-	}
-	c := csvWriter{csv.NewWriter(w)}
-	_ = c.w.Write(header) // close returns the error
-	return c
-}
-
-func (c csvWriter) write(r row) error { return c.w.Write(r.cells()) }
-
-func (c csvWriter) close() error {
-	c.w.Flush()
-	return c.w.Error()
 }
 
 func (s periodRow) cells() []string {

@@ -105,6 +105,7 @@ func (l *Ledger) Run(ctx context.Context) {
 	if l.retention != (retention{}) {
 		jobs.Go(func() { repeat(ctx, "delete old usage", time.Hour, l.prune) })
 	}
+	jobs.Go(func() { repeat(ctx, "delete old breakdowns", time.Hour, l.pruneBreakdowns) })
 	jobs.Go(func() { repeat(ctx, "delete unused entries", 24*time.Hour, l.sweep) })
 	jobs.Go(func() { background.Repeat(ctx, "delete old checkpoints", time.Minute, l.store.PruneCheckpoints) })
 	jobs.Go(func() { repeat(ctx, "delete old backlogs", 24*time.Hour, l.pruneBacklogs) })

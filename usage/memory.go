@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/breakdown"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -20,7 +21,8 @@ type Memory struct {
 	topUps  map[string]TopUp // by digest and key
 	events  map[string]Event
 
-	backlogs report.MemoryBacklogs
+	backlogs   report.MemoryBacklogs
+	breakdowns breakdown.Memory
 	noCheckpoints
 }
 
@@ -30,6 +32,9 @@ var _ Store = (*Memory)(nil)
 func NewMemory() *Memory {
 	return &Memory{entries: map[string]Entry{}, grants: map[string]Grant{}, topUps: map[string]TopUp{}, events: map[string]Event{}}
 }
+
+// Breakdowns implements Store.
+func (m *Memory) Breakdowns() breakdown.Store { return &m.breakdowns }
 
 // Load implements EntryStore.
 func (m *Memory) Load(_ context.Context, keys []string) (map[string]Entry, error) {
@@ -100,25 +105,28 @@ func (o Order) compare(a, b *Cursor) int {
 }
 
 // Prune implements EntryStore.
-func (m *Memory) Prune(_ context.Context, endedBefore time.Time) error {
-	m.delete(func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) })
-	return nil
+func (m *Memory) Prune(ctx context.Context, endedBefore time.Time) error {
+	return m.delete(ctx, func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) })
 }
 
-// Delete removes entries with their grants and events.
-func (m *Memory) Delete(_ context.Context, keys []string) error {
-	m.delete(func(key string) bool { return slices.Contains(keys, key) })
-	return nil
+// Delete removes entries with their grants, events and breakdowns.
+func (m *Memory) Delete(ctx context.Context, keys []string) error {
+	return m.delete(ctx, func(key string) bool { return slices.Contains(keys, key) })
 }
 
 // delete calls old with the lock held.
-func (m *Memory) delete(old func(key string) bool) {
+func (m *Memory) delete(ctx context.Context, old func(key string) bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.grants, func(_ string, g Grant) bool { return old(g.Key) })
 	maps.DeleteFunc(m.topUps, func(_ string, t TopUp) bool { return old(t.Key) })
 	maps.DeleteFunc(m.events, func(_ string, e Event) bool { return old(e.Key) })
-	maps.DeleteFunc(m.entries, func(key string, _ Entry) bool { return old(key) })
+
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(m.entries)), func(key string) bool { return !old(key) })
+	for _, key := range keys {
+		delete(m.entries, key)
+	}
+	return m.breakdowns.Forget(ctx, keys)
 }
 
 // MetersByFirstValue returns, for each of the values that starts the key of some entries, their meters.

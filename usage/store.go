@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/breakdown"
 	"github.com/weirhq/weir/internal/model/report"
 )
 
@@ -15,6 +16,8 @@ type Store interface {
 	CheckpointStore
 	// Backlogs tells all coordinators how far each node's reports are behind.
 	Backlogs() report.BacklogStore
+	// Breakdowns split the usage of entries. Deleting an entry deletes its own.
+	Breakdowns() breakdown.Store
 }
 
 // EntryStore keeps entries by their account's key.

@@ -209,7 +209,7 @@ func (c *cli) deleteCustomer() *cobra.Command {
 		}
 		return c.print(a, rows...)
 	})
-	cmd.Flags().BoolVar(&r.Purge, "purge", false, "also remove the usage of final periods; needs role admin, and can be repeated later")
+	cmd.Flags().BoolVar(&r.Purge, "purge", false, "also remove denials, breakdowns and the usage of final periods; needs role admin, and can be repeated later")
 	cmd.Flags().StringVarP(&r.Message, "message", "m", "", reasonHelp)
 	return cmd
 }

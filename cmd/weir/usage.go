@@ -30,6 +30,11 @@ func (c *call) usageClient() weirv1connect.UsageServiceClient {
 	return weirv1connect.NewUsageServiceClient(c.http, c.server)
 }
 
+// strictUsageClient sends JSON, in which an older coordinator refuses a new field instead of ignoring it.
+func (c *call) strictUsageClient() weirv1connect.UsageServiceClient {
+	return weirv1connect.NewUsageServiceClient(c.http, c.server, wire.WithJSON())
+}
+
 func (c *cli) usageShow() *cobra.Command {
 	r := &weirv1.GetUsageRequest{}
 	key := &customerKey{}
@@ -57,17 +62,23 @@ func (c *cli) usageShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if r.GetBreakdown() {
+			c.noteMissingBreakdown(page.GetEntries())
+		}
 		return c.printUsagePage(page, page.GetNextPageToken(), usageRows(r, page.GetEntries()))
 	})
 	cmd.Long = `Show one customer's usage by period and region.
 
 CUSTOMER is an id, NAME=VALUE for each part of the meter's key, or --api-key.
-Without METER, it shows all meters that apply to a customer of the directory, or that they have used.`
-	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme"
+Without METER, it shows all meters that apply to a customer of the directory, or that they have used.
+
+` + breakdownHelp
+	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme\n  weir usage show acme --breakdown"
 	key.register(cmd)
 	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
 	cmd.Flags().StringVar(&r.Period, "period", "", "show only this period, for example month:2026-12")
 	cmd.Flags().BoolVar(&r.Daily, "daily", false, "split each period's usage by day")
+	cmd.Flags().BoolVar(&r.Breakdown, "breakdown", false, "split the usage by the attributes in the quota's breakdown, such as the route")
 	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
 	return cmd
 }
@@ -81,6 +92,9 @@ func (c *call) getUsage(ctx context.Context, key *customerKey, r *weirv1.GetUsag
 			return nil, err
 		}
 		r.Attributes = name.GetAttributes()
+	}
+	if r.GetBreakdown() {
+		return c.strictUsageClient().GetUsage(ctx, r)
 	}
 	return c.usageClient().GetUsage(ctx, r)
 }
@@ -113,10 +127,17 @@ func (c *call) showMeters(ctx context.Context, key *customerKey, r *weirv1.GetUs
 	if shown == 0 {
 		return refusal
 	}
+	if r.GetBreakdown() { // all meters share its columns
+		c.noteMissingBreakdown(all.GetEntries())
+		rows = usageRows(r, all.GetEntries())
+	}
 	return c.print(all, rows...)
 }
 
 func usageRows(r *weirv1.GetUsageRequest, entries []*weirv1.UsageEntry) [][]string {
+	if r.GetBreakdown() {
+		return breakdownRows(entries, r.GetDaily())
+	}
 	if r.GetDaily() {
 		return dayRows(entries)
 	}
@@ -188,7 +209,11 @@ With --daily, a row has meter, customer, period, day, unit, used and final:
   A correction counts on the day it is made, or on the last day of an ended period, so a day
   can be negative. day is empty if the date is unknown, as for usage recovered after a restore.
   Lifetime credits follow the zone of the quota that overflows to them, or else the customer's.
-  They keep only their latest 400 days with usage.`
+  They keep only their latest 400 days with usage.
+
+` + breakdownHelp + `
+A row has kind (values, other or remainder) and used. JSON has its values, and CSV a column
+such as by.route for each attribute that the quotas have now.`
 
 // usageExport does not use ask, whose timeout would cut off a large export.
 func (c *cli) usageExport() *cobra.Command {
@@ -220,6 +245,7 @@ func (c *cli) usageExport() *cobra.Command {
 	k.register(f)
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
+	f.BoolVar(&r.Breakdown, "breakdown", false, "split each row by the attributes in the quota's breakdown, such as the route")
 	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
 	f.BoolVar(&r.Review, "review", true, "add the column toReview to CSV, which is true for a bill that needs a review; off with --daily")
 	f.StringVar(&r.Period, "period", "", "export only this period and its bridge, for example month:2026-12")
@@ -235,8 +261,8 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, un
 	}
 	defer c.http.CloseIdleConnections()
 	client := c.usageClient()
-	if r.GetNames() || r.GetReview() { // in JSON, an older coordinator refuses the field instead of ignoring it
-		client = weirv1connect.NewUsageServiceClient(c.http, c.server, wire.WithJSON())
+	if r.GetNames() || r.GetReview() || r.GetBreakdown() {
+		client = c.strictUsageClient()
 	}
 	stream, err := client.ExportUsage(ctx, r)
 	if err != nil {

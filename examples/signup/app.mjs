@@ -84,10 +84,11 @@ app.get("/account/usage", async (request, /** @type {AccountResponse} */ respons
   const { account } = response.locals;
   const { meter, period, used, remaining } = quotaOf(account);
   assert.ok(meter);
-  const usage = await manager.usage(account.id, { meter, period, daily: true });
+  const usage = await manager.usage(account.id, { meter, period, daily: true, breakdown: true });
   const { name = account.id } = await manager.getCustomer(account.id);
 
-  response.json({ name, plan: account.plan, used, remaining, days: usage.periods[0]?.days ?? [] });
+  const { days = [], breakdown = [] } = usage.periods[0] ?? {};
+  response.json({ name, plan: account.plan, used, remaining, days, breakdown });
 });
 
 app.post("/account/upgrade", async (request, response) => { // take the payment first

@@ -78,7 +78,7 @@ async def show(account: Account) -> dict[str, object]:
 async def show_usage(account: Account) -> dict[str, object]:
     calls = quota_of(account)
     assert calls.meter
-    usage = await manager.usage(account.id, meter=calls.meter, period=calls.period, daily=True)
+    usage = await manager.usage(account.id, meter=calls.meter, period=calls.period, daily=True, breakdown=True)
     customer = await manager.get_customer(account.id)
 
     return {
@@ -87,6 +87,7 @@ async def show_usage(account: Account) -> dict[str, object]:
         "used": calls.used,
         "remaining": calls.remaining,
         "days": [day for period in usage.periods for day in period.days],
+        "breakdown": [row for period in usage.periods for row in period.breakdown],
     }
 
 

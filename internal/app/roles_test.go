@@ -87,6 +87,8 @@ var admitted = map[string]string{
 	"TrafficService.GetTraffic":          allowViewers,
 	"TrafficReportService.ReportTraffic": allowMembers,
 
+	"BreakdownReportService.ReportBreakdowns": allowMembers,
+
 	"DoctorService.Diagnose": allowViewers + " " + allowMembers,
 	"DoctorService.Inspect":  allowMembers,
 

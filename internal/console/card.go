@@ -36,6 +36,8 @@ type card struct {
 	Usage    []*weirv1.UsageEntry
 	// Days is nil without usage in the chart's range.
 	Days *barChart
+	// Breakdown is that of the latest period, or nil.
+	Breakdown *breakdownView
 	// Afterwards has the numbers that apply once the override has expired.
 	Afterwards *quota.Policy
 	// NextCalendar says when a new billing day, time zone or period starts, if one is scheduled.

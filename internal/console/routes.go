@@ -55,6 +55,7 @@ func (w *wiring) routes() http.Handler {
 	w.routeOverview(rt)
 	w.routeCustomers(rt)
 	w.routeUsage(rt)
+	w.routeBreakdown(rt)
 	w.routeHotSpots(rt)
 	w.routeBlocks(rt)
 	w.routePolicies(rt)

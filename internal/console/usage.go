@@ -25,7 +25,7 @@ func (k *card) readUsage(ctx context.Context, usageAPI services.Usage, meter str
 	a, err := usageAPI.GetUsage(ctx, &weirv1.GetUsageRequest{Meter: meter, Customer: customer, PageSize: max(usagePeriods, chartPeriods[p.Period]), Daily: true})
 	entries := a.GetEntries()
 	k.Usage, k.Days = entries[:min(usagePeriods, len(entries))], usageByDay(entries, time.Now(), cmp.Or(p.Unit, "requests"))
-	return err
+	return cmp.Or(err, k.readBreakdown(ctx, usageAPI))
 }
 
 type usageView struct {

@@ -153,7 +153,8 @@ func (s *Store) SaveTopUps(ctx context.Context, topUps []usage.TopUp, e usage.En
 func (s *Store) Prune(ctx context.Context, endedBefore time.Time) error {
 	return s.repeat(ctx, `WITH old AS (DELETE FROM usage_entries WHERE key = ANY(ARRAY(
 				SELECT key FROM usage_entries WHERE period_end < $1 ORDER BY period_end LIMIT 1000 FOR UPDATE SKIP LOCKED)) RETURNING key),
-			events AS (DELETE FROM usage_events WHERE key = ANY(ARRAY(SELECT key FROM old)))
+			events AS (DELETE FROM usage_events WHERE key = ANY(ARRAY(SELECT key FROM old))),
+			sheets AS (DELETE FROM breakdowns WHERE key = ANY(ARRAY(SELECT key FROM old)))
 		SELECT FROM old`, endedBefore)
 }
 

@@ -77,8 +77,9 @@ func (s *Store) FindByValue(ctx context.Context, values []string) (entries []usa
 	}), pgtx.Translate(err)
 }
 
-// Delete removes entries with their grants and events.
+// Delete removes entries with their grants, events and breakdowns.
 func (s *Store) Delete(ctx context.Context, keys []string) error {
-	_, err := s.pool.Exec(ctx, `WITH events AS (DELETE FROM usage_events WHERE key = ANY($1)) DELETE FROM usage_entries WHERE key = ANY($1)`, keys)
+	_, err := s.pool.Exec(ctx, `WITH events AS (DELETE FROM usage_events WHERE key = ANY($1)), sheets AS (DELETE FROM breakdowns WHERE key = ANY($1))
+		DELETE FROM usage_entries WHERE key = ANY($1)`, keys)
 	return pgtx.Translate(err)
 }

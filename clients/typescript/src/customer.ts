@@ -125,6 +125,18 @@ export interface DailyUsage {
   used: number;
 }
 
+/** A part of a period's usage. */
+export interface BreakdownRow {
+  /** "values" for one of the 100 largest combinations, "other" for the rest of them, or "remainder". */
+  kind: string;
+  /** By attribute. Secret ones are digests. */
+  values: Record<string, string>;
+  /** It can be negative. */
+  used: number;
+  /** With `daily`, in the period's time zone. The remainder has none. */
+  day?: string;
+}
+
 /** One period of a meter. `limit` and `included` are undefined if unlimited, and the times for lifetime credits. */
 export interface PeriodUsage {
   period: string;
@@ -141,6 +153,8 @@ export interface PeriodUsage {
   final: boolean;
   /** With `daily`, the days that have usage, oldest first. */
   days?: DailyUsage[];
+  /** With `breakdown`, rows that add up to `used`: by day, and then largest first. */
+  breakdown?: BreakdownRow[];
 }
 
 /** A page of periods, as the nodes last reported them. */
@@ -149,10 +163,11 @@ export interface Usage {
   nextPageToken?: string;
 }
 
-interface PeriodMessage extends Partial<Record<Exclude<keyof PeriodUsage, "final" | "days">, string>> {
+interface PeriodMessage extends Partial<Record<Exclude<keyof PeriodUsage, "final" | "days" | "breakdown">, string>> {
   period: string;
   final?: boolean;
   days?: { day?: string; used?: string }[];
+  breakdown?: { kind: string; values?: Record<string, string>; used?: string; day?: string }[];
 }
 
 export interface UsageResponse {
@@ -229,7 +244,7 @@ export function readBalance({ id, plan, limits = [], blocked, blockedUntil, next
   return { id, plan, limits: limits.map(readLimit), blocked, blockedUntil: date(blockedUntil), nextPlan: nextPlan && readPending(nextPlan) };
 }
 
-export function readUsage({ entries = [], nextPageToken }: UsageResponse, daily = false): Usage {
+export function readUsage({ entries = [], nextPageToken }: UsageResponse, { daily, breakdown }: { daily?: boolean; breakdown?: boolean }): Usage {
   const periods = entries.map((e) => ({
     period: e.period,
     start: date(e.start),
@@ -243,6 +258,7 @@ export function readUsage({ entries = [], nextPageToken }: UsageResponse, daily 
     overage: Number(e.overage ?? 0),
     final: e.final ?? false,
     ...(daily && { days: (e.days ?? []).map(({ day, used }) => ({ day, used: Number(used ?? 0) })) }),
+    ...(breakdown && { breakdown: (e.breakdown ?? []).map(({ kind, values = {}, used, day }) => ({ kind, values, used: Number(used ?? 0), day })) }),
   }));
   return { periods, nextPageToken };
 }

@@ -2,7 +2,7 @@ export type { MiddlewareOptions } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
 export type { Attributes, AttributesInput, Cost, Portion } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
-export type { AddedKey, Balance, Customer, DailyUsage, Deletion, Grant, LimitBalance, Override, PendingChange, PeriodUsage, Usage, Withdrawal } from "./customer.js";
+export type { AddedKey, Balance, BreakdownRow, Customer, DailyUsage, Deletion, Grant, LimitBalance, Override, PendingChange, PeriodUsage, Usage, Withdrawal } from "./customer.js";
 export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, NotFoundError, UnavailableError, WeirError } from "./errors.js";
 export { rateLimit, rateLimitUpgrade, type NodeRequest, type NodeResponse, type NodeSocket } from "./express.js";
 export { FakeWeir, type DenyOptions, type Recorded } from "./fake.js";

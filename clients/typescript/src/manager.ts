@@ -186,11 +186,17 @@ export class Manager {
     return readBalance(await this.#call<BalanceResponse>(`${APP}/GetBalance`, request));
   }
 
-  /** Returns up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first. */
-  async usage(id: string, options: { meter: string; period?: string; attributes?: Attributes; pageToken?: string; daily?: boolean }): Promise<Usage> {
-    rejectUnknown(options, ["meter", "period", "attributes", "pageToken", "daily"]);
+  /**
+   * Returns up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first.
+   * `breakdown` splits each period, or with `daily` each day, by the quota's breakdown.
+   */
+  async usage(
+    id: string,
+    options: { meter: string; period?: string; attributes?: Attributes; pageToken?: string; daily?: boolean; breakdown?: boolean },
+  ): Promise<Usage> {
+    rejectUnknown(options, ["meter", "period", "attributes", "pageToken", "daily", "breakdown"]);
     const request = { ...options, attributes: { ...asText(options.attributes ?? {}), customer: id } };
-    return readUsage(await this.#call<UsageResponse>("weir.v1.UsageService/GetUsage", request), options.daily);
+    return readUsage(await this.#call<UsageResponse>("weir.v1.UsageService/GetUsage", request), options);
   }
 
   /** Returns the overrides of a customer and their API keys, temporary before standing. */

@@ -73,9 +73,14 @@ type UsageEntry struct {
 	// log knows. Only SetIncluded sets it.
 	ReviewCause string `protobuf:"bytes,22,opt,name=review_cause,json=reviewCause,proto3" json:"review_cause,omitempty"`
 	// Review amount is what a SetIncluded with planned would give a row to review. Only SetIncluded sets it.
-	ReviewAmount  *QuotaAmount `protobuf:"bytes,23,opt,name=review_amount,json=reviewAmount,proto3" json:"review_amount,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReviewAmount *QuotaAmount `protobuf:"bytes,23,opt,name=review_amount,json=reviewAmount,proto3" json:"review_amount,omitempty"`
+	// Breakdown has rows that add up to used; only if the request set breakdown. They are sorted by day and
+	// then largest first, with a day's other row last. The remainder ends the list. Rows of 0 are left out.
+	Breakdown []*BreakdownRow `protobuf:"bytes,24,rep,name=breakdown,proto3" json:"breakdown,omitempty"`
+	// Breakdown attributes are the names in those rows' values, in the order of the policy.
+	BreakdownAttributes []string `protobuf:"bytes,25,rep,name=breakdown_attributes,json=breakdownAttributes,proto3" json:"breakdown_attributes,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *UsageEntry) Reset() {
@@ -269,6 +274,94 @@ func (x *UsageEntry) GetReviewAmount() *QuotaAmount {
 	return nil
 }
 
+func (x *UsageEntry) GetBreakdown() []*BreakdownRow {
+	if x != nil {
+		return x.Breakdown
+	}
+	return nil
+}
+
+func (x *UsageEntry) GetBreakdownAttributes() []string {
+	if x != nil {
+		return x.BreakdownAttributes
+	}
+	return nil
+}
+
+// BreakdownRow is a part of a period's usage. It explains a bill, and never decides one.
+type BreakdownRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Day in the period's time zone, if the request set daily. The remainder has none.
+	Day string `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	// Kind is values for one of the 100 largest combinations of the day or period, other for the rest of them,
+	// or remainder for used minus all other rows.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Values by attribute. Secret ones are digests, and one that the requests lacked is empty.
+	Values map[string]string `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Used is charged minus refunded units. It can be negative.
+	Used          int64 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BreakdownRow) Reset() {
+	*x = BreakdownRow{}
+	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BreakdownRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BreakdownRow) ProtoMessage() {}
+
+func (x *BreakdownRow) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BreakdownRow.ProtoReflect.Descriptor instead.
+func (*BreakdownRow) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BreakdownRow) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *BreakdownRow) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *BreakdownRow) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *BreakdownRow) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
 // DailyUsage is the usage of one day.
 type DailyUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -282,7 +375,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	mi := &file_weir_v1_usage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +387,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	mi := &file_weir_v1_usage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +400,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DailyUsage) GetDay() string {
@@ -340,14 +433,16 @@ type GetUsageRequest struct {
 	// Page token from the previous response.
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Daily adds the usage by day to each entry.
-	Daily         bool `protobuf:"varint,7,opt,name=daily,proto3" json:"daily,omitempty"`
+	Daily bool `protobuf:"varint,7,opt,name=daily,proto3" json:"daily,omitempty"`
+	// Breakdown adds the usage by the attributes in the quota's breakdown to each entry, with daily for each day.
+	Breakdown     bool `protobuf:"varint,8,opt,name=breakdown,proto3" json:"breakdown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetUsageRequest) Reset() {
 	*x = GetUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[2]
+	mi := &file_weir_v1_usage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +454,7 @@ func (x *GetUsageRequest) String() string {
 func (*GetUsageRequest) ProtoMessage() {}
 
 func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[2]
+	mi := &file_weir_v1_usage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +467,7 @@ func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetUsageRequest) GetMeter() string {
@@ -424,6 +519,13 @@ func (x *GetUsageRequest) GetDaily() bool {
 	return false
 }
 
+func (x *GetUsageRequest) GetBreakdown() bool {
+	if x != nil {
+		return x.Breakdown
+	}
+	return false
+}
+
 // GetUsageResponse is one page of periods.
 type GetUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -437,7 +539,7 @@ type GetUsageResponse struct {
 
 func (x *GetUsageResponse) Reset() {
 	*x = GetUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[3]
+	mi := &file_weir_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +551,7 @@ func (x *GetUsageResponse) String() string {
 func (*GetUsageResponse) ProtoMessage() {}
 
 func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[3]
+	mi := &file_weir_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +564,7 @@ func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetUsageResponse) GetEntries() []*UsageEntry {
@@ -496,7 +598,7 @@ type ListUsageRequest struct {
 
 func (x *ListUsageRequest) Reset() {
 	*x = ListUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[4]
+	mi := &file_weir_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +610,7 @@ func (x *ListUsageRequest) String() string {
 func (*ListUsageRequest) ProtoMessage() {}
 
 func (x *ListUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[4]
+	mi := &file_weir_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +623,7 @@ func (x *ListUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsageRequest.ProtoReflect.Descriptor instead.
 func (*ListUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListUsageRequest) GetMeter() string {
@@ -565,7 +667,7 @@ type ListUsageResponse struct {
 
 func (x *ListUsageResponse) Reset() {
 	*x = ListUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[5]
+	mi := &file_weir_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -577,7 +679,7 @@ func (x *ListUsageResponse) String() string {
 func (*ListUsageResponse) ProtoMessage() {}
 
 func (x *ListUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[5]
+	mi := &file_weir_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -590,7 +692,7 @@ func (x *ListUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsageResponse.ProtoReflect.Descriptor instead.
 func (*ListUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListUsageResponse) GetEntries() []*UsageEntry {
@@ -628,13 +730,15 @@ type ExportUsageRequest struct {
 	Review bool `protobuf:"varint,8,opt,name=review,proto3" json:"review,omitempty"`
 	// Count to review asks for rows_to_review in the last message.
 	CountToReview bool `protobuf:"varint,9,opt,name=count_to_review,json=countToReview,proto3" json:"count_to_review,omitempty"`
+	// Breakdown splits each period or day by the attributes in the quota's breakdown. It cannot be combined with review.
+	Breakdown     bool `protobuf:"varint,10,opt,name=breakdown,proto3" json:"breakdown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExportUsageRequest) Reset() {
 	*x = ExportUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[6]
+	mi := &file_weir_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +750,7 @@ func (x *ExportUsageRequest) String() string {
 func (*ExportUsageRequest) ProtoMessage() {}
 
 func (x *ExportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[6]
+	mi := &file_weir_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +763,7 @@ func (x *ExportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExportUsageRequest) GetMeter() string {
@@ -725,6 +829,13 @@ func (x *ExportUsageRequest) GetCountToReview() bool {
 	return false
 }
 
+func (x *ExportUsageRequest) GetBreakdown() bool {
+	if x != nil {
+		return x.Breakdown
+	}
+	return false
+}
+
 // ExportUsageResponse is the next part of the file.
 type ExportUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -742,7 +853,7 @@ type ExportUsageResponse struct {
 
 func (x *ExportUsageResponse) Reset() {
 	*x = ExportUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[7]
+	mi := &file_weir_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +865,7 @@ func (x *ExportUsageResponse) String() string {
 func (*ExportUsageResponse) ProtoMessage() {}
 
 func (x *ExportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[7]
+	mi := &file_weir_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +878,7 @@ func (x *ExportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExportUsageResponse) GetData() []byte {
@@ -817,7 +928,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[8]
+	mi := &file_weir_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +940,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[8]
+	mi := &file_weir_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +953,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GrantRequest) GetId() string {
@@ -897,7 +1008,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[9]
+	mi := &file_weir_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1020,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[9]
+	mi := &file_weir_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1033,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GrantResponse) GetEntry() *UsageEntry {
@@ -974,7 +1085,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[10]
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1097,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[10]
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1110,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportUsageRequest) GetUsages() []*QuotaUsage {
@@ -1085,7 +1196,7 @@ type UsageBacklog struct {
 
 func (x *UsageBacklog) Reset() {
 	*x = UsageBacklog{}
-	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	mi := &file_weir_v1_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1208,7 @@ func (x *UsageBacklog) String() string {
 func (*UsageBacklog) ProtoMessage() {}
 
 func (x *UsageBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	mi := &file_weir_v1_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1221,7 @@ func (x *UsageBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageBacklog.ProtoReflect.Descriptor instead.
 func (*UsageBacklog) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UsageBacklog) GetQueuedMs() int64 {
@@ -1240,7 +1351,7 @@ type UsageLoss struct {
 
 func (x *UsageLoss) Reset() {
 	*x = UsageLoss{}
-	mi := &file_weir_v1_usage_proto_msgTypes[12]
+	mi := &file_weir_v1_usage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1363,7 @@ func (x *UsageLoss) String() string {
 func (*UsageLoss) ProtoMessage() {}
 
 func (x *UsageLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[12]
+	mi := &file_weir_v1_usage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1376,7 @@ func (x *UsageLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageLoss.ProtoReflect.Descriptor instead.
 func (*UsageLoss) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UsageLoss) GetCause() string {
@@ -1302,7 +1413,7 @@ type RecoveryClaim struct {
 
 func (x *RecoveryClaim) Reset() {
 	*x = RecoveryClaim{}
-	mi := &file_weir_v1_usage_proto_msgTypes[13]
+	mi := &file_weir_v1_usage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1425,7 @@ func (x *RecoveryClaim) String() string {
 func (*RecoveryClaim) ProtoMessage() {}
 
 func (x *RecoveryClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[13]
+	mi := &file_weir_v1_usage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1438,7 @@ func (x *RecoveryClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryClaim.ProtoReflect.Descriptor instead.
 func (*RecoveryClaim) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RecoveryClaim) GetNode() string {
@@ -1367,7 +1478,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[14]
+	mi := &file_weir_v1_usage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1490,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[14]
+	mi := &file_weir_v1_usage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1503,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportUsageResponse) GetRecords() []*QuotaRecord {
@@ -1467,7 +1578,7 @@ type UsageGap struct {
 
 func (x *UsageGap) Reset() {
 	*x = UsageGap{}
-	mi := &file_weir_v1_usage_proto_msgTypes[15]
+	mi := &file_weir_v1_usage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1590,7 @@ func (x *UsageGap) String() string {
 func (*UsageGap) ProtoMessage() {}
 
 func (x *UsageGap) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[15]
+	mi := &file_weir_v1_usage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1603,7 @@ func (x *UsageGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageGap.ProtoReflect.Descriptor instead.
 func (*UsageGap) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UsageGap) GetId() int64 {
@@ -1553,7 +1664,7 @@ type ListGapsRequest struct {
 
 func (x *ListGapsRequest) Reset() {
 	*x = ListGapsRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[16]
+	mi := &file_weir_v1_usage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1676,7 @@ func (x *ListGapsRequest) String() string {
 func (*ListGapsRequest) ProtoMessage() {}
 
 func (x *ListGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[16]
+	mi := &file_weir_v1_usage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1689,7 @@ func (x *ListGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGapsRequest.ProtoReflect.Descriptor instead.
 func (*ListGapsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{17}
 }
 
 // ListGapsResponse holds the gaps that nobody has acknowledged.
@@ -1592,7 +1703,7 @@ type ListGapsResponse struct {
 
 func (x *ListGapsResponse) Reset() {
 	*x = ListGapsResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[17]
+	mi := &file_weir_v1_usage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1715,7 @@ func (x *ListGapsResponse) String() string {
 func (*ListGapsResponse) ProtoMessage() {}
 
 func (x *ListGapsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[17]
+	mi := &file_weir_v1_usage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1728,7 @@ func (x *ListGapsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGapsResponse.ProtoReflect.Descriptor instead.
 func (*ListGapsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListGapsResponse) GetGaps() []*UsageGap {
@@ -1640,7 +1751,7 @@ type AcknowledgeGapRequest struct {
 
 func (x *AcknowledgeGapRequest) Reset() {
 	*x = AcknowledgeGapRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[18]
+	mi := &file_weir_v1_usage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1763,7 @@ func (x *AcknowledgeGapRequest) String() string {
 func (*AcknowledgeGapRequest) ProtoMessage() {}
 
 func (x *AcknowledgeGapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[18]
+	mi := &file_weir_v1_usage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1776,7 @@ func (x *AcknowledgeGapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeGapRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeGapRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AcknowledgeGapRequest) GetId() int64 {
@@ -1693,7 +1804,7 @@ type AcknowledgeGapResponse struct {
 
 func (x *AcknowledgeGapResponse) Reset() {
 	*x = AcknowledgeGapResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[19]
+	mi := &file_weir_v1_usage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1816,7 @@ func (x *AcknowledgeGapResponse) String() string {
 func (*AcknowledgeGapResponse) ProtoMessage() {}
 
 func (x *AcknowledgeGapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[19]
+	mi := &file_weir_v1_usage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1829,7 @@ func (x *AcknowledgeGapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeGapResponse.ProtoReflect.Descriptor instead.
 func (*AcknowledgeGapResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AcknowledgeGapResponse) GetGap() *UsageGap {
@@ -1757,7 +1868,7 @@ type SetIncludedRequest struct {
 
 func (x *SetIncludedRequest) Reset() {
 	*x = SetIncludedRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[20]
+	mi := &file_weir_v1_usage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1880,7 @@ func (x *SetIncludedRequest) String() string {
 func (*SetIncludedRequest) ProtoMessage() {}
 
 func (x *SetIncludedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[20]
+	mi := &file_weir_v1_usage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1893,7 @@ func (x *SetIncludedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIncludedRequest.ProtoReflect.Descriptor instead.
 func (*SetIncludedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetIncludedRequest) GetMeter() string {
@@ -1865,7 +1976,7 @@ type SetIncludedResponse struct {
 
 func (x *SetIncludedResponse) Reset() {
 	*x = SetIncludedResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[21]
+	mi := &file_weir_v1_usage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1988,7 @@ func (x *SetIncludedResponse) String() string {
 func (*SetIncludedResponse) ProtoMessage() {}
 
 func (x *SetIncludedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[21]
+	mi := &file_weir_v1_usage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +2001,7 @@ func (x *SetIncludedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIncludedResponse.ProtoReflect.Descriptor instead.
 func (*SetIncludedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetIncludedResponse) GetChanges() []*IncludedChange {
@@ -1934,7 +2045,7 @@ type IncludedChange struct {
 
 func (x *IncludedChange) Reset() {
 	*x = IncludedChange{}
-	mi := &file_weir_v1_usage_proto_msgTypes[22]
+	mi := &file_weir_v1_usage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2057,7 @@ func (x *IncludedChange) String() string {
 func (*IncludedChange) ProtoMessage() {}
 
 func (x *IncludedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[22]
+	mi := &file_weir_v1_usage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2070,7 @@ func (x *IncludedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncludedChange.ProtoReflect.Descriptor instead.
 func (*IncludedChange) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *IncludedChange) GetBefore() *UsageEntry {
@@ -1980,7 +2091,7 @@ var File_weir_v1_usage_proto protoreflect.FileDescriptor
 
 const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\x89\a\n" +
+	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xf1\a\n" +
 	"\n" +
 	"UsageEntry\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x1a\n" +
@@ -2006,7 +2117,9 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\aplanned\x18\x14 \x01(\v2\x14.weir.v1.QuotaAmountR\aplanned\x12,\n" +
 	"\x0fplanned_overage\x18\x15 \x01(\x03H\x04R\x0eplannedOverage\x88\x01\x01\x12!\n" +
 	"\freview_cause\x18\x16 \x01(\tR\vreviewCause\x129\n" +
-	"\rreview_amount\x18\x17 \x01(\v2\x14.weir.v1.QuotaAmountR\freviewAmount\x1a:\n" +
+	"\rreview_amount\x18\x17 \x01(\v2\x14.weir.v1.QuotaAmountR\freviewAmount\x123\n" +
+	"\tbreakdown\x18\x18 \x03(\v2\x15.weir.v1.BreakdownRowR\tbreakdown\x121\n" +
+	"\x14breakdown_attributes\x18\x19 \x03(\tR\x13breakdownAttributes\x1a:\n" +
 	"\fRegionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\b\n" +
@@ -2015,11 +2128,19 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"_remainingB\v\n" +
 	"\t_includedB\a\n" +
 	"\x05_heldB\x12\n" +
-	"\x10_planned_overage\"2\n" +
+	"\x10_planned_overage\"\xbe\x01\n" +
+	"\fBreakdownRow\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x129\n" +
+	"\x06values\x18\x03 \x03(\v2!.weir.v1.BreakdownRow.ValuesEntryR\x06values\x12\x12\n" +
+	"\x04used\x18\x04 \x01(\x03R\x04used\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"2\n" +
 	"\n" +
 	"DailyUsage\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\x03R\x04used\"\xb6\x02\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\"\xd4\x02\n" +
 	"\x0fGetUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12H\n" +
 	"\n" +
@@ -2030,7 +2151,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05daily\x18\a \x01(\bR\x05daily\x1a=\n" +
+	"\x05daily\x18\a \x01(\bR\x05daily\x12\x1c\n" +
+	"\tbreakdown\x18\b \x01(\bR\tbreakdown\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
@@ -2045,7 +2167,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x11ListUsageResponse\x12-\n" +
 	"\aentries\x18\x01 \x03(\v2\x13.weir.v1.UsageEntryR\aentries\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbc\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xda\x02\n" +
 	"\x12ExportUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06period\x18\x02 \x01(\tR\x06period\x127\n" +
@@ -2056,7 +2178,9 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x05daily\x18\x06 \x01(\bR\x05daily\x12\x14\n" +
 	"\x05names\x18\a \x01(\bR\x05names\x12\x16\n" +
 	"\x06review\x18\b \x01(\bR\x06review\x12&\n" +
-	"\x0fcount_to_review\x18\t \x01(\bR\rcountToReview\"\xae\x01\n" +
+	"\x0fcount_to_review\x18\t \x01(\bR\rcountToReview\x12\x1c\n" +
+	"\tbreakdown\x18\n" +
+	" \x01(\bR\tbreakdown\"\xae\x01\n" +
 	"\x13ExportUsageResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12A\n" +
@@ -2195,84 +2319,88 @@ func file_weir_v1_usage_proto_rawDescGZIP() []byte {
 	return file_weir_v1_usage_proto_rawDescData
 }
 
-var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_weir_v1_usage_proto_goTypes = []any{
 	(*UsageEntry)(nil),             // 0: weir.v1.UsageEntry
-	(*DailyUsage)(nil),             // 1: weir.v1.DailyUsage
-	(*GetUsageRequest)(nil),        // 2: weir.v1.GetUsageRequest
-	(*GetUsageResponse)(nil),       // 3: weir.v1.GetUsageResponse
-	(*ListUsageRequest)(nil),       // 4: weir.v1.ListUsageRequest
-	(*ListUsageResponse)(nil),      // 5: weir.v1.ListUsageResponse
-	(*ExportUsageRequest)(nil),     // 6: weir.v1.ExportUsageRequest
-	(*ExportUsageResponse)(nil),    // 7: weir.v1.ExportUsageResponse
-	(*GrantRequest)(nil),           // 8: weir.v1.GrantRequest
-	(*GrantResponse)(nil),          // 9: weir.v1.GrantResponse
-	(*ReportUsageRequest)(nil),     // 10: weir.v1.ReportUsageRequest
-	(*UsageBacklog)(nil),           // 11: weir.v1.UsageBacklog
-	(*UsageLoss)(nil),              // 12: weir.v1.UsageLoss
-	(*RecoveryClaim)(nil),          // 13: weir.v1.RecoveryClaim
-	(*ReportUsageResponse)(nil),    // 14: weir.v1.ReportUsageResponse
-	(*UsageGap)(nil),               // 15: weir.v1.UsageGap
-	(*ListGapsRequest)(nil),        // 16: weir.v1.ListGapsRequest
-	(*ListGapsResponse)(nil),       // 17: weir.v1.ListGapsResponse
-	(*AcknowledgeGapRequest)(nil),  // 18: weir.v1.AcknowledgeGapRequest
-	(*AcknowledgeGapResponse)(nil), // 19: weir.v1.AcknowledgeGapResponse
-	(*SetIncludedRequest)(nil),     // 20: weir.v1.SetIncludedRequest
-	(*SetIncludedResponse)(nil),    // 21: weir.v1.SetIncludedResponse
-	(*IncludedChange)(nil),         // 22: weir.v1.IncludedChange
-	nil,                            // 23: weir.v1.UsageEntry.RegionsEntry
-	nil,                            // 24: weir.v1.GetUsageRequest.AttributesEntry
-	nil,                            // 25: weir.v1.GrantRequest.AttributesEntry
-	nil,                            // 26: weir.v1.SetIncludedRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil),  // 27: google.protobuf.Timestamp
-	(*QuotaAmount)(nil),            // 28: weir.v1.QuotaAmount
-	(*QuotaUsage)(nil),             // 29: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),            // 30: weir.v1.QuotaRecord
+	(*BreakdownRow)(nil),           // 1: weir.v1.BreakdownRow
+	(*DailyUsage)(nil),             // 2: weir.v1.DailyUsage
+	(*GetUsageRequest)(nil),        // 3: weir.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),       // 4: weir.v1.GetUsageResponse
+	(*ListUsageRequest)(nil),       // 5: weir.v1.ListUsageRequest
+	(*ListUsageResponse)(nil),      // 6: weir.v1.ListUsageResponse
+	(*ExportUsageRequest)(nil),     // 7: weir.v1.ExportUsageRequest
+	(*ExportUsageResponse)(nil),    // 8: weir.v1.ExportUsageResponse
+	(*GrantRequest)(nil),           // 9: weir.v1.GrantRequest
+	(*GrantResponse)(nil),          // 10: weir.v1.GrantResponse
+	(*ReportUsageRequest)(nil),     // 11: weir.v1.ReportUsageRequest
+	(*UsageBacklog)(nil),           // 12: weir.v1.UsageBacklog
+	(*UsageLoss)(nil),              // 13: weir.v1.UsageLoss
+	(*RecoveryClaim)(nil),          // 14: weir.v1.RecoveryClaim
+	(*ReportUsageResponse)(nil),    // 15: weir.v1.ReportUsageResponse
+	(*UsageGap)(nil),               // 16: weir.v1.UsageGap
+	(*ListGapsRequest)(nil),        // 17: weir.v1.ListGapsRequest
+	(*ListGapsResponse)(nil),       // 18: weir.v1.ListGapsResponse
+	(*AcknowledgeGapRequest)(nil),  // 19: weir.v1.AcknowledgeGapRequest
+	(*AcknowledgeGapResponse)(nil), // 20: weir.v1.AcknowledgeGapResponse
+	(*SetIncludedRequest)(nil),     // 21: weir.v1.SetIncludedRequest
+	(*SetIncludedResponse)(nil),    // 22: weir.v1.SetIncludedResponse
+	(*IncludedChange)(nil),         // 23: weir.v1.IncludedChange
+	nil,                            // 24: weir.v1.UsageEntry.RegionsEntry
+	nil,                            // 25: weir.v1.BreakdownRow.ValuesEntry
+	nil,                            // 26: weir.v1.GetUsageRequest.AttributesEntry
+	nil,                            // 27: weir.v1.GrantRequest.AttributesEntry
+	nil,                            // 28: weir.v1.SetIncludedRequest.AttributesEntry
+	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
+	(*QuotaAmount)(nil),            // 30: weir.v1.QuotaAmount
+	(*QuotaUsage)(nil),             // 31: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),            // 32: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
-	27, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
-	27, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
-	23, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
-	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
-	28, // 4: weir.v1.UsageEntry.planned:type_name -> weir.v1.QuotaAmount
-	28, // 5: weir.v1.UsageEntry.review_amount:type_name -> weir.v1.QuotaAmount
-	24, // 6: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
-	0,  // 7: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	0,  // 8: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	27, // 9: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	27, // 10: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	27, // 11: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
-	25, // 12: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
-	0,  // 13: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	29, // 14: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
-	13, // 15: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
-	11, // 16: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
-	12, // 17: weir.v1.UsageBacklog.losses:type_name -> weir.v1.UsageLoss
-	30, // 18: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	27, // 19: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
-	27, // 20: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
-	15, // 21: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
-	15, // 22: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
-	26, // 23: weir.v1.SetIncludedRequest.attributes:type_name -> weir.v1.SetIncludedRequest.AttributesEntry
-	22, // 24: weir.v1.SetIncludedResponse.changes:type_name -> weir.v1.IncludedChange
-	0,  // 25: weir.v1.SetIncludedResponse.to_review:type_name -> weir.v1.UsageEntry
-	0,  // 26: weir.v1.IncludedChange.before:type_name -> weir.v1.UsageEntry
-	0,  // 27: weir.v1.IncludedChange.after:type_name -> weir.v1.UsageEntry
-	2,  // 28: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	4,  // 29: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	6,  // 30: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	8,  // 31: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	10, // 32: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	3,  // 33: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	5,  // 34: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	7,  // 35: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	9,  // 36: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	14, // 37: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	33, // [33:38] is the sub-list for method output_type
-	28, // [28:33] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	29, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
+	29, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
+	24, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
+	2,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
+	30, // 4: weir.v1.UsageEntry.planned:type_name -> weir.v1.QuotaAmount
+	30, // 5: weir.v1.UsageEntry.review_amount:type_name -> weir.v1.QuotaAmount
+	1,  // 6: weir.v1.UsageEntry.breakdown:type_name -> weir.v1.BreakdownRow
+	25, // 7: weir.v1.BreakdownRow.values:type_name -> weir.v1.BreakdownRow.ValuesEntry
+	26, // 8: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	0,  // 9: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	0,  // 10: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	29, // 11: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	29, // 12: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	29, // 13: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
+	27, // 14: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	0,  // 15: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
+	31, // 16: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	14, // 17: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
+	12, // 18: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
+	13, // 19: weir.v1.UsageBacklog.losses:type_name -> weir.v1.UsageLoss
+	32, // 20: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	29, // 21: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
+	29, // 22: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
+	16, // 23: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
+	16, // 24: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
+	28, // 25: weir.v1.SetIncludedRequest.attributes:type_name -> weir.v1.SetIncludedRequest.AttributesEntry
+	23, // 26: weir.v1.SetIncludedResponse.changes:type_name -> weir.v1.IncludedChange
+	0,  // 27: weir.v1.SetIncludedResponse.to_review:type_name -> weir.v1.UsageEntry
+	0,  // 28: weir.v1.IncludedChange.before:type_name -> weir.v1.UsageEntry
+	0,  // 29: weir.v1.IncludedChange.after:type_name -> weir.v1.UsageEntry
+	3,  // 30: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	5,  // 31: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	7,  // 32: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	9,  // 33: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	11, // 34: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	4,  // 35: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	6,  // 36: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	8,  // 37: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	10, // 38: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	15, // 39: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	35, // [35:40] is the sub-list for method output_type
+	30, // [30:35] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
@@ -2282,16 +2410,16 @@ func file_weir_v1_usage_proto_init() {
 	}
 	file_weir_v1_record_proto_init()
 	file_weir_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
-	file_weir_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
-	file_weir_v1_usage_proto_msgTypes[14].OneofWrappers = []any{}
-	file_weir_v1_usage_proto_msgTypes[20].OneofWrappers = []any{}
+	file_weir_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
+	file_weir_v1_usage_proto_msgTypes[15].OneofWrappers = []any{}
+	file_weir_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_usage_proto_rawDesc), len(file_weir_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -105,7 +105,7 @@ func (n *Node) buildLimiter(installation *follow.Installation) {
 	n.peers = watchedPeers{peer.NewClient(c.Region, n.gossip.View, n.transport), doctor.NewPartitions(n.gossip.View, c.Grace())}
 	n.limiter = regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: n.store, Peers: n.peers, Metrics: regional.NewMetrics(n.metrics),
-		Ledger: c.ledger(toCoordinators), Customers: &lookup.Table{}, Recent: &recent.Limits{},
+		Ledger: c.ledger(toCoordinators), Customers: &lookup.Table{}, Recent: &recent.Limits{}, Breakdowns: c.breakdowns(n.metrics),
 		NodeLogger: c.Logger, NodeMemory: c.Memory,
 	})
 	countRegions(n.metrics, n.gossip, n.limiter)

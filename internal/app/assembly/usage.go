@@ -4,9 +4,11 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/node/breakdowns"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/internal/node/slot"
@@ -31,6 +33,14 @@ func (c *Config) ledger(transport http.RoundTripper) regional.Ledger {
 	client.Logger = c.Logger
 	client.KeepUsageBeside(c.Snapshot, c.SnapshotTemporary)
 	return client
+}
+
+// breakdowns returns nil for a node that runs from a file, which has nobody to report them to.
+func (c *Config) breakdowns(reg prometheus.Registerer) *breakdowns.Tally {
+	if c.Policies != "" {
+		return nil
+	}
+	return breakdowns.NewTally(reg, c.Memory)
 }
 
 // recoverUsage lets a node that reports to coordinators replace the usage that a restore of their database loses.

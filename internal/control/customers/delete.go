@@ -27,7 +27,7 @@ type Deleted struct {
 }
 
 // Delete removes a customer with their keys and overrides, and keeps their usage. With purge it also removes the
-// denials and the usage of final periods, even of a customer who is gone. The steps are separate, so repeat a call that fails.
+// denials, the breakdowns and the usage of final periods, even of a customer who is gone. The steps are separate, so repeat a call that fails.
 func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (Deleted, error) {
 	return s.delete(ctx, id, deletion{purge: purge}, by)
 }
@@ -100,6 +100,9 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 	}
 	if err != nil || !purge {
 		return d, err
+	}
+	if err := s.ledger.ForgetBreakdowns(ctx, found.open); err != nil {
+		return d, fmt.Errorf("the customer is deleted, but their breakdowns are not; repeat the purge: %w", err)
 	}
 	// The log comes first, so that no usage vanishes without an entry.
 	if err := s.usage.Delete(ctx, found.final); err != nil {
@@ -181,7 +184,9 @@ func (s *Store) removeOverrides(ctx context.Context, rules *rules, who identity,
 type usageOf struct {
 	// final has the keys of the entries that can be purged.
 	final []string
-	// remains describes the others.
+	// open has those of the customer's other entries, whose breakdowns no invoice needs.
+	open []string
+	// remains describes all that cannot be purged.
 	remains []string
 	// denied says that denials are stored, and hadKeys that present or former keys are.
 	denied, hadKeys bool
@@ -227,8 +232,10 @@ func (s *Store) findUsage(ctx context.Context, rules *rules, r directory.Record)
 			found.final = append(found.final, a.Key)
 			continue
 		case !expires:
+			found.open = append(found.open, a.Key)
 			row += ", which never becomes final"
 		default:
+			found.open = append(found.open, a.Key)
 			row += ", which is not final; purge again after " + ends.Add(finalMargin).UTC().Format(time.RFC3339)
 		}
 		found.remains = append(found.remains, row)

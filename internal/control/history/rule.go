@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The rule for a stop. docs/traffic.md states it, and the lab's command stops measures it.
+// The rule for a stop. docs/design/traffic.md states it, and the lab's command stops measures it.
 const (
 	// leastFloor is the number of checks whose absence is no chance.
 	leastFloor = 25

@@ -63,6 +63,7 @@ func New(c Config) *Follower {
 	f.Installation = cmp.Or(c.Installation, &Installation{})
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
 	f.denials = &denialReporter{tally: c.Denials, client: c.Client, logger: c.Logger, coordinators: failover.List{URLs: c.Coordinators}}
+	f.breakdowns = &breakdownReporter{tally: c.Limiter.Breakdowns, client: c.Client, logger: c.Logger, coordinators: failover.List{URLs: c.Coordinators}}
 	f.traffic = f.newTrafficReporter()
 	f.health.logger = c.Logger
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
@@ -74,12 +75,13 @@ type Follower struct {
 	Config
 	policySources, tokenSources failover.List
 
-	audit    auditQueue
-	auditors failover.List
-	denials  *denialReporter
-	traffic  *traffic.Reporter
-	drain    *drainService
-	log      throttle.Log
+	audit      auditQueue
+	auditors   failover.List
+	denials    *denialReporter
+	breakdowns *breakdownReporter
+	traffic    *traffic.Reporter
+	drain      *drainService
+	log        throttle.Log
 
 	files    []quota.File      // of --policies
 	units    map[string]string // of each meter that the files have had
@@ -135,6 +137,7 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 	}
 	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })
 	group.Go(func() error { f.denials.run(ctx, f.ReportInterval); return nil })
+	group.Go(func() error { f.breakdowns.run(ctx, f.ReportInterval); return nil })
 	group.Go(func() error {
 		if f.awaitAdmission(ctx) {
 			f.traffic.Run(ctx, f.ReportInterval)
@@ -164,6 +167,7 @@ func (f *Follower) Finish(ctx context.Context) {
 	f.save(ctx)
 	f.denials.finish(ctx)
 	f.traffic.Finish(ctx)
+	f.breakdowns.finish(ctx)
 }
 
 // DataBytes estimates the memory of the node's customers, overrides and schedules.

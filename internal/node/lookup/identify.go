@@ -121,16 +121,8 @@ func (c *content) hasEnded(value string, r *record) bool {
 		return true
 	}
 
-	asRaw := keyhash.Of(value)
 	asHash, isHash := keyhash.ParseHex(value)
-	for _, list := range [...]string{r.revoked, r.former} {
-		for hash := range allHashes(list) {
-			if hash == asRaw || (isHash && hash == asHash) {
-				return true
-			}
-		}
-	}
-	return false
+	return r.hadKey(keyhash.Of(value)) || (isHash && r.hadKey(asHash))
 }
 
 // key reads a value as a gateway's hash, and then as a raw key, which can have the same form.

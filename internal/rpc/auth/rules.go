@@ -136,7 +136,7 @@ var rules = withClusterServices(map[string]rule{
 }, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_heartbeat_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto,
 	internalv1.File_weir_internal_v1_membership_proto,
 	internalv1.File_weir_internal_v1_home_proto, internalv1.File_weir_internal_v1_balance_proto, internalv1.File_weir_internal_v1_copy_proto,
-	internalv1.File_weir_internal_v1_outage_proto, internalv1.File_weir_internal_v1_traffic_proto)
+	internalv1.File_weir_internal_v1_outage_proto, internalv1.File_weir_internal_v1_traffic_proto, internalv1.File_weir_internal_v1_breakdown_proto)
 
 // withClusterServices reserves every procedure of the files for members of the cluster.
 func withClusterServices(rules map[string]rule, files ...protoreflect.FileDescriptor) map[string]rule {

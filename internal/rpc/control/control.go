@@ -42,6 +42,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(appv1connect.NewBillingServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewGrantServiceHandler(usage, options))
 	ledger := Ledger{s.Ledger}
+	mux.Handle(forNodes(internalv1connect.NewBreakdownReportServiceHandler(ledger, options)))
 	mux.Handle(ledger.NotingStaleFiles(forNodes(weirv1connect.NewLedgerServiceHandler(ledger, options, wire.CompressBatchReplies()))))
 	mux.Handle(weirv1connect.NewHotSpotServiceHandler(HotSpots{s.Topology.Fleet}, serve.Options()))
 }

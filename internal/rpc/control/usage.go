@@ -70,6 +70,9 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 			}
 		}
 	}
+	if r.GetBreakdown() && err == nil {
+		err = u.addBreakdowns(ctx, entries, page.Entries, r.GetDaily())
+	}
 	return &weirv1.GetUsageResponse{Entries: entries, NextPageToken: page.NextToken}, err
 }
 
@@ -115,6 +118,7 @@ func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, st
 	}
 	w := bufio.NewWriterSize(exportWriter{stream}, exportChunk)
 	export := usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily(), Review: r.GetReview()}
+	export.Breakdown = r.GetBreakdown()
 	last := &weirv1.ExportUsageResponse{}
 	if r.GetCountToReview() {
 		export.OnReview = func() { last.RowsToReview++ }

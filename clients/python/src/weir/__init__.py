@@ -8,6 +8,7 @@ from ._client import Client
 from ._customer import (
     AddedKey,
     Balance,
+    BreakdownRow,
     Customer,
     DailyUsage,
     Deletion,
@@ -43,6 +44,7 @@ __all__ = [
     "AsyncManager",
     "Attributes",
     "Balance",
+    "BreakdownRow",
     "Change",
     "Client",
     "ConflictError",

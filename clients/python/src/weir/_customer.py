@@ -161,6 +161,20 @@ class DailyUsage:
     """A refund for an earlier day can make it negative."""
 
 
+@dataclass(frozen=True, slots=True)
+class BreakdownRow:
+    """A part of a period's usage."""
+
+    kind: str
+    """`values` for one of the 100 largest combinations, `other` for the rest of them, or `remainder`."""
+    values: Mapping[str, str]
+    """By attribute. Secret ones are digests."""
+    used: int
+    """It can be negative."""
+    day: date | None
+    """With `daily`, in the period's time zone. The remainder has none."""
+
+
 @loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class PeriodUsage:
@@ -180,6 +194,8 @@ class PeriodUsage:
     """The period no longer accepts corrections."""
     days: tuple[DailyUsage, ...] = ()
     """With `daily`, the days that have usage, oldest first."""
+    breakdown: tuple[BreakdownRow, ...] = ()
+    """With `breakdown`, rows that add up to `used`: by day, and then largest first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +264,11 @@ class _Day(TypedDict, total=False):
     used: str
 
 
+class _BreakdownRow(_Day, total=False):
+    kind: Required[str]
+    values: dict[str, str]
+
+
 class _Period(TypedDict, total=False):
     period: Required[str]
     start: str
@@ -261,6 +282,7 @@ class _Period(TypedDict, total=False):
     overage: str
     final: bool
     days: list[_Day]
+    breakdown: list[_BreakdownRow]
 
 
 class _Deletion(TypedDict, total=False):
@@ -375,6 +397,11 @@ def _read_day(entry: _Day) -> DailyUsage:
     return DailyUsage(day, int(entry.get("used", 0)))
 
 
+def _read_breakdown_row(row: _BreakdownRow) -> BreakdownRow:
+    dated = _read_day(row)
+    return BreakdownRow(row["kind"], row.get("values", {}), dated.used, dated.day)
+
+
 def _read_pending(change: _Pending) -> PendingChange:
     return PendingChange(change.get("value"), datetime.fromisoformat(change["at"]))
 
@@ -393,6 +420,7 @@ def _read_period(entry: _Period) -> PeriodUsage:
         overage=int(entry.get("overage", 0)),
         final=entry.get("final", False),
         days=tuple(map(_read_day, entry.get("days", ()))),
+        breakdown=tuple(map(_read_breakdown_row, entry.get("breakdown", ()))),
     )
 
 

@@ -193,15 +193,18 @@ def usage(
     attributes: Mapping[str, str] | None = None,
     page_token: str | None = None,
     daily: bool = False,
+    breakdown: bool = False,
 ) -> Operation[Usage]:
     """Return up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first.
 
-    With `daily`, each period has its `days`.
+    With `daily`, each period has its `days`. `breakdown` splits each period or day by the quota's breakdown.
     """
     request: Message = {"meter": meter, "period": period, "pageToken": page_token}
     request["attributes"] = {**(attributes or {}), "customer": customer}
     if daily:
         request["daily"] = True
+    if breakdown:
+        request["breakdown"] = True
     return Operation("weir.v1.UsageService/GetUsage", request, _customer.read_usage)
 
 

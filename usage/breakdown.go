@@ -1,0 +1,143 @@
+package usage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/spreadsheet"
+	"github.com/weirhq/weir/internal/model/breakdown"
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// maxDayLead is how far a node's date may be ahead, by its time zone and its clock.
+	maxDayLead = 48 * time.Hour
+	// breakdownsAtOnce bounds the entries whose sheets are in memory together. Each can have megabytes.
+	breakdownsAtOnce = 25
+)
+
+// ReportBreakdowns adds the sheets of a node. It is for Weir's own use.
+func (l *Ledger) ReportBreakdowns(ctx context.Context, sheets []*breakdown.Sheet) error {
+	for i, s := range sheets {
+		if s.Account == "" || !plainText(s.Account) {
+			return fmt.Errorf("%w: sheets[%d].account: must be the key of a usage record", quota.ErrInvalid, i)
+		}
+		if s.Day.IsZero() || time.Until(s.Day) > maxDayLead {
+			return fmt.Errorf("%w: sheets[%d].day: must be a date up to tomorrow; check the node's clock", quota.ErrInvalid, i)
+		}
+	}
+	return l.store.Breakdowns().Add(ctx, sheets)
+}
+
+// BreakDown calls visit with each entry's position, and the rows that add up to its usage. It is for Weir's own use.
+func (l *Ledger) BreakDown(ctx context.Context, entries []Entry, daily bool, visit func(i int, rows []breakdown.Row) error) error {
+	set, err := l.policies.Newest(ctx)
+	if err != nil {
+		return err
+	}
+	view := breakdown.View{Daily: daily, Secrets: breakdown.SecretsOf(set.Policies)}
+
+	i := 0
+	for some := range slices.Chunk(entries, breakdownsAtOnce) {
+		keys := make([]string, len(some))
+		for j := range some {
+			keys[j] = some[j].Account.Key
+		}
+		sheets, err := l.store.Breakdowns().Load(ctx, keys, breakdown.FirstDay(time.Now()))
+		if err != nil {
+			return err
+		}
+
+		for j := range some {
+			if err := visit(i, view.Rows(sheets[keys[j]], some[j].Record.Used())); err != nil {
+				return err
+			}
+			i++
+		}
+	}
+	return nil
+}
+
+// ForgetBreakdowns removes those of some entries, whose usage stays. It is for Weir's own use.
+func (l *Ledger) ForgetBreakdowns(ctx context.Context, keys []string) error {
+	return l.store.Breakdowns().Forget(ctx, keys)
+}
+
+func (l *Ledger) pruneBreakdowns(ctx context.Context, now time.Time) error {
+	return l.store.Breakdowns().Prune(ctx, breakdown.FirstDay(now))
+}
+
+// breakdownRow is a row of an export with ExportRequest.Breakdown.
+type breakdownRow struct {
+	Meter    string            `json:"meter"`
+	Customer []string          `json:"customer"`
+	Period   string            `json:"period"`
+	Day      string            `json:"day,omitempty"`
+	Unit     string            `json:"unit,omitempty"`
+	Kind     breakdown.Kind    `json:"kind"`
+	Values   map[string]string `json:"values"`
+	Used     int64             `json:"used"`
+	Final    bool              `json:"final"`
+	nameColumn
+
+	// columns are the attributes that have a cell in CSV.
+	columns []string
+}
+
+func (b breakdownRow) cells() []string {
+	cells := []string{
+		spreadsheet.Escape(b.Meter), spreadsheet.Key(b.Customer), b.Period, b.Day, spreadsheet.Escape(b.Unit),
+		string(b.Kind), numberCell(&b.Used), strconv.FormatBool(b.Final),
+	}
+	for _, name := range b.columns {
+		cells = append(cells, spreadsheet.Escape(b.Values[name]))
+	}
+	return b.after(cells)
+}
+
+// breakdownContent is the exportContent with breakdownRows.
+type breakdownContent struct {
+	ledger *Ledger
+	daily  bool
+	// columns are the attributes by which the quotas now split the selected meters.
+	columns []string
+}
+
+func (l *Ledger) newBreakdownContent(ctx context.Context, r ExportRequest) (breakdownContent, error) {
+	set, err := l.policies.Newest(ctx)
+	return breakdownContent{ledger: l, daily: r.Daily, columns: breakdown.AttributesIn(set.Policies, r.Meter)}, err
+}
+
+func (c breakdownContent) header() []string {
+	header := []string{"meter", "customer", "period", "day", "unit", "kind", "used", "final"}
+	for _, name := range c.columns {
+		header = append(header, spreadsheet.Escape("by."+name))
+	}
+	return header
+}
+
+func (c breakdownContent) write(ctx context.Context, file rowWriter, entries []Entry, names []nameColumn) error {
+	return c.ledger.BreakDown(ctx, entries, c.daily, func(i int, rows []breakdown.Row) error {
+		s := entries[i].Summary(time.Now())
+		for _, row := range rows {
+			err := file.write(breakdownRow{
+				Meter: s.Meter, Customer: s.Customer, Period: s.Period, Day: row.Day, Unit: s.Unit,
+				Kind: row.Kind, Values: row.Attributes(), Used: row.Used, Final: s.Final, nameColumn: names[i], columns: c.columns,
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (c breakdownContent) warnings() []string {
+	if len(c.columns) > 0 {
+		return nil
+	}
+	return []string{"no quota of this export has a breakdown, so its new usage is a remainder; add one such as breakdown: [route, apiKey]"}
+}
