@@ -2,21 +2,27 @@ package regional_test
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/breakdown"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/node/breakdowns"
 	"github.com/weirhq/weir/internal/node/lookup"
+	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
+
+var meterInKey = regexp.MustCompile(`(\w+)#quota`)
 
 // splitWorld is a world whose nodes keep breakdowns.
 type splitWorld struct {
@@ -48,7 +54,7 @@ func (w splitWorld) sums(t *testing.T) map[string]int64 {
 	w.each(func(l *regional.Limiter) {
 		_, err := l.Breakdowns.Flush(t.Context(), func(_ context.Context, sheets []*breakdown.Sheet) error {
 			for _, s := range sheets {
-				meter := s.Account[strings.Index(s.Account, "}:")+2 : strings.Index(s.Account, "#")]
+				meter := meterInKey.FindStringSubmatch(s.Account)[1]
 				for _, sum := range s.Sums {
 					sums[meter+" "+strings.Join(sum.Values.Pairs(), " ")] += sum.Units
 				}
@@ -118,6 +124,22 @@ policies:
 			"calls" + route + "refunded": 0, "calls" + route + "dearer": 3, "calls" + route + "beyond": 5,
 			"credits" + route + "beyond": 30, "credits" + route + "overflowed": 15,
 		}, w.sums(t))
+	})
+}
+
+func TestABreakdownFollowsTheEndOfARequest(t *testing.T) {
+	const policies = `policies: [{ id: calls, key: customer, algorithm: quota, limit: 100/month, bill: 2xx, breakdown: model, onStoreFailure: closed }]`
+	inSplitWorld(t, policies, func(t *testing.T, w splitWorld) {
+		unbilled := attributes{"model": "unbilled"}
+		checks := []*weirv1.FinishedCheck{
+			{Attributes: unbilled, RequestId: "1", Receipt: w.check(t, regional.Request{Attributes: unbilled}).Receipt, Status: new(int32(404))},
+			{Attributes: attributes{"model": "late"}, RequestId: "2", Undecided: true, CheckedAtMs: time.Now().UnixMilli(), Cost: new(int64(7))},
+		}
+		for range 2 {
+			_, err := rpc.Limiter{Limiter: w.any("a")}.Finish(t.Context(), &weirv1.FinishRequest{Checks: checks})
+			require.NoError(t, err)
+		}
+		assert.Equal(t, map[string]int64{"calls model=unbilled": 0, "calls model=late": 7}, w.sums(t))
 	})
 }
 

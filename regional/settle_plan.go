@@ -53,6 +53,10 @@ func (pl *planner) findTargets(a *Adjustment) (t adjust.Targets, err error) {
 			t.Meters = append(t.Meters, m)
 		}
 	}
+
+	for i := range t.Meters {
+		t.Meters[i].Applied = pl.breakDownCorrection(k, t.Meters[i].Quota)
+	}
 	return t, nil
 }
 

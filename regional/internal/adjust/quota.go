@@ -17,6 +17,8 @@ type Meter struct {
 	Quota *Limit
 	// Overflow is nil if there is no overflow quota.
 	Overflow *Limit
+	// Applied may be nil.
+	Applied Applied
 
 	// The other fields come from the check's receipt, and are zero without one.
 
@@ -78,6 +80,8 @@ func (a *Adjuster) finishMeter(ctx context.Context, m *Meter, r *Request) ([]Res
 	}
 
 	results, err := a.correctMeter(ctx, m, r)
+	m.Applied.tell(m, results)
+
 	// The first call may have been the proxy's, which is forgotten sooner. One that is held must not meet this marker.
 	isStoredRepeat := !slices.ContainsFunc(results, func(result Result) bool { return !result.Repeated || result.Held })
 	if err == nil && r.hasTicket() && len(results) > 0 && isStoredRepeat {
