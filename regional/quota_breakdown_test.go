@@ -132,7 +132,7 @@ func TestABreakdownFollowsTheEndOfARequest(t *testing.T) {
 	inSplitWorld(t, policies, func(t *testing.T, w splitWorld) {
 		unbilled := attributes{"model": "unbilled"}
 		checks := []*weirv1.FinishedCheck{
-			{Attributes: unbilled, RequestId: "1", Receipt: w.check(t, regional.Request{Attributes: unbilled}).Receipt, Status: new(int32(404))},
+			{Attributes: unbilled, RequestId: "1", Receipt: w.check(t, regional.Request{Attributes: unbilled}).Receipt, Status: 404},
 			{Attributes: attributes{"model": "late"}, RequestId: "2", Undecided: true, CheckedAtMs: time.Now().UnixMilli(), Cost: new(int64(7))},
 		}
 		for range 2 {
