@@ -45,7 +45,8 @@ func (f *fixture) storedSheets(of ...quota.Usage) (n int) {
 }
 
 func testConcurrentBreakdowns(t *testing.T, f *fixture) {
-	const nodes, reports = 4, 5
+	const nodes = 4
+	const reports = 5
 	var used []quota.Usage
 	for i := range 30 {
 		used = append(used, f.spent("pro", fmt.Sprint("concurrent", i), 2*nodes*reports))

@@ -25,7 +25,8 @@ func (j *jsonWriter) write(r row) error {
 	}
 	separator := ","
 	if !j.opened {
-		separator, j.opened = "[", true
+		separator = "["
+		j.opened = true
 	}
 	_, err = fmt.Fprintf(j.w, "%s\n%s", separator, text)
 	return err

@@ -228,7 +228,7 @@ func (c *cli) usageExport() *cobra.Command {
 			c.started = true
 			r.Meter = strings.Join(args, "")
 			if !cmd.Flags().Changed("review") {
-				r.Review = r.GetFormat() != "json" && !r.GetDaily()
+				r.Review = r.GetFormat() != "json" && !r.GetDaily() && !r.GetBreakdown()
 			}
 			r.CountToReview = c.errIsTerminal // scripts take any text there for a warning
 			if !from.IsZero() {
@@ -247,7 +247,7 @@ func (c *cli) usageExport() *cobra.Command {
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
 	f.BoolVar(&r.Breakdown, "breakdown", false, "split each row by the attributes in the quota's breakdown, such as the route")
 	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
-	f.BoolVar(&r.Review, "review", true, "add the column toReview to CSV, which is true for a bill that needs a review; off with --daily")
+	f.BoolVar(&r.Review, "review", true, "add the column toReview to CSV, which is true for a bill that needs a review; off with --daily or --breakdown")
 	f.StringVar(&r.Period, "period", "", "export only this period and its bridge, for example month:2026-12")
 	f.StringVar(&untilFile, "complete-until-file", "", "write the time up to which the export is complete to this file; a terminal shows it anyway")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")

@@ -75,7 +75,8 @@ func TestInventedValuesDoNotGrowMemory(t *testing.T) {
 }
 
 func TestInventedSubjectsStayWithinTheBudgetWithoutACoordinator(t *testing.T) {
-	const requests, bound = 40_000, 2 << 20
+	const requests = 40_000
+	const bound = 2 << 20
 	reg := prometheus.NewRegistry()
 	tally := newTally(reg, memory.Scarce)
 
