@@ -136,6 +136,10 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	require.NoError(t, err)
 	assert.Contains(t, answer, `"free";r=0`)
 	m.page.Section(t, "Change a plan").Replace("sleep 1;", "until WEIR_SERVER=http://"+m.node+" weir explain customer=anna | grep -q pro-monthly; do sleep 0.1; done;").Run(t, m.shell...)
+
+	m.awaitCommand(t, weir, "weir usage export calls | grep 'acme,.*,2,1000000,'")
+	m.awaitCommand(t, weir, "weir usage show acme --breakdown | grep -c /orders | grep -x 2")
+	m.page.Section(t, "Explain a bill").Run(t, m.shell...)
 }
 
 // runProxy starts a command line of weir proxy before a new app, and waits until it listens.
