@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // billAll is the entry of a Bill that stands for every status.
@@ -27,6 +28,19 @@ func (b Bill) Includes(status int) bool {
 	return status < http.StatusMultipleChoices || slices.ContainsFunc(b, func(entry string) bool {
 		return entry == billAll || entry == class || entry == strconv.Itoa(status)
 	})
+}
+
+// normal returns the same text for bills that differ only in their order, or in naming successes.
+func (b Bill) normal() string {
+	switch {
+	case len(b) == 0:
+		return "none"
+	case slices.Contains(b, billAll):
+		return billAll
+	}
+
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(b)), func(entry string) bool { return strings.HasPrefix(entry, "2") })
+	return "[" + strings.Join(append([]string{"2xx"}, others...), ", ") + "]"
 }
 
 func (c *checks) bill(b Bill) {

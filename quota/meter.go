@@ -69,6 +69,10 @@ func checkMeters(policies []Policy, report func(policy int, p Problem)) {
 		for n, ours := range p.meterSettings() {
 			c.want(ours == theirs[n], ours.field, fmt.Sprintf("is %s, but %s on the same meter %s has %s", ours.value, first.ID, meter, theirs[n].value), "make them equal, or use another meter")
 		}
+		if ours := p.Bill.normal(); ours != first.Bill.normal() {
+			c.want(false, "bill", fmt.Sprintf("is %s, but %s on the same meter %s has %s", ours, first.ID, meter, first.Bill.normal()),
+				"give all quotas of the meter the same bill, and apply them in one file; weir policy get prints them")
+		}
 		for _, problem := range c {
 			report(i, problem)
 		}

@@ -77,6 +77,7 @@ func (c *checks) overflow(p, to, direct, feeder *Policy) {
 	want(slices.Equal(to.Key, p.Key) && to.countsExactRoutes() == p.countsExactRoutes(), fmt.Sprintf("which counts by %q", to.Key), "give both the same key and ignoreRouteCase")
 	want(to.IPv4Prefix == p.IPv4Prefix && to.ipv6Bits() == p.ipv6Bits(), "which counts by other networks", "give both the same ipv4Prefix and ipv6Prefix")
 	want(to.Unit == p.Unit, fmt.Sprintf("which counts the unit %q", to.Unit), "give both the same unit")
+	want(len(to.Bill) == 0 || to.Bill.normal() == p.Bill.normal(), "which has another bill", "remove bill from "+to.ID+", since credits follow their plan")
 	if direct != nil {
 		want(false, "whose meter "+direct.ID+" charges directly", "give "+direct.ID+" another meter, with limit: 0 and this overflow")
 	}

@@ -17,6 +17,7 @@ func TestAnOverflowMustBeAbleToTakeTheCost(t *testing.T) {
 		pro + policy("id: spare, meter: pro"):   "counts on the same meter",
 		pro + policy("id: spare, key: other"):   `counts by ["other"]`,
 		pro + policy("id: spare, unit: cents"):  `counts the unit "cents"`,
+		pro + policy("id: spare, bill: all"):    "remove bill from spare",
 		pro + policy("id: spare, shadow: true"): "is a shadow policy",
 		pro + policy("id: spare, overflow: more") + policy("id: more"):       "has an overflow itself",
 		pro + policy("id: spare") + policy("id: prepaid, meter: spare"):      "prepaid charges directly",

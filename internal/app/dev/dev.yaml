@@ -28,6 +28,7 @@ policies:
     match: { plan: trial }
     key: [customer]
     algorithm: quota
+    bill: [2xx, 3xx]
     limit: 500
     period: month
     notifyAt: [80, 100]
@@ -63,6 +64,7 @@ policies:
     match: { plan: hobby }
     key: [customer]
     algorithm: quota
+    bill: [2xx, 3xx]
     meter: api-calls
     limit: 1000
     period: month
@@ -71,6 +73,7 @@ policies:
     match: { plan: growth }
     key: [customer]
     algorithm: quota
+    bill: [2xx, 3xx]
     meter: api-calls
     limit: 100000
     period: month

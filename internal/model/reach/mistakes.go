@@ -36,5 +36,5 @@ func Lint(policies []quota.Policy) []string {
 			warnings = append(warnings, warning(m))
 		}
 	}
-	return warnings
+	return append(warnings, billedErrors(policies)...)
 }
