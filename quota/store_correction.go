@@ -20,7 +20,7 @@ type Correction struct {
 	// With 0, the store only looks for the markers.
 	Units int64
 	// Markers are keys of sets in the record's slot. The correction is a repeat if any has a member.
-	// Otherwise Corrected.Member joins the first, for CorrectionMemory.
+	// Otherwise Corrected.Member joins the first, for CorrectionMemory. Weir's own stores keep that of a ticket for 24 hours.
 	Markers []string
 	// CheckedAt is the time of the check; zero when it is not known. Units that
 	// are given back for a check before the last reset come out of the waived usage.

@@ -14,9 +14,12 @@ const TicketLife = 24 * time.Hour
 // The key thus says how long it lives, wherever its correction is sent, held or saved.
 const TicketMarker = "#ticket"
 
+// IsTicket reports whether a marker's key is that of a ticket's call.
+func IsTicket(marker string) bool { return strings.HasSuffix(marker, TicketMarker) }
+
 // Memory returns how long a store keeps the marker with this key.
 func Memory(marker string) time.Duration {
-	if strings.HasSuffix(marker, TicketMarker) {
+	if IsTicket(marker) {
 		return TicketLife
 	}
 	return quota.CorrectionMemory

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
@@ -153,10 +152,6 @@ const formerMarkers = 2
 // ToCorrection converts a correction to its message.
 func ToCorrection(c quota.Correction) *weirv1.QuotaCorrection {
 	first := min(len(c.Markers), formerMarkers)
-	if first > 0 && ending.Memory(c.Markers[0]) > quota.CorrectionMemory {
-		first = len(c.Markers) // such a node must refuse a ticket's call, which it would forget too soon
-	}
-
 	return &weirv1.QuotaCorrection{
 		Account: ToUsage(quota.Usage{Account: c.Account, Record: quota.Record{Terms: c.Terms}}), Units: c.Units,
 		Markers: c.Markers[:first], MoreMarkers: c.Markers[first:],

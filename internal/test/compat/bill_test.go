@@ -54,15 +54,19 @@ func TestEachRequestIsBilledOnceThroughAnUpgradeAndARollback(t *testing.T) {
 		}
 	}
 
-	t.Log("a job's report waits for the upgrade of its region, which would forget it too soon")
-	job := acme.job(t, us, "job", 5)
-	assert.Contains(t, finishOn(t, eu, job).GetError(), "retry with the same request_id")
+	t.Log("jobs report before and during the upgrade of their region, and again after it")
+	before := acme.job(t, us, "before", 5)
+	during := acme.job(t, us, "during", 3)
+	require.Empty(t, finishOn(t, eu, before).GetError())
 	us.Stop()
+	awaitRegions(t, 1, eu)
+	require.Empty(t, finishOn(t, eu, during).GetError())
 	us = c.node(t, current, "us-1", control)
 	awaitRevision(t, 1, us)
 	awaitRegions(t, 2, us, eu)
 	for _, via := range []*server{us, eu} {
-		require.Empty(t, finishOn(t, via, job).GetError())
+		assert.True(t, finishOn(t, via, before).GetCorrections()[0].GetRepeated())
+		assert.True(t, finishOn(t, via, during).GetCorrections()[0].GetRepeated())
 	}
 	awaitBalances(t, accounts, us, eu)
 

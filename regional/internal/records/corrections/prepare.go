@@ -38,7 +38,8 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 		expected := returnsToRecord(c, &before.Record)
 		asks = append(asks, func() { before, err = cr.spreader.SyncAndRestore(ctx, c.Account, expected) })
 	}
-	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || cr.mayHaveLostData(&before.Copy, ending.Memory(c.Markers[0]))) {
+	// In a ticket's day, this region may well have been away, and another have applied the first call.
+	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || ending.IsTicket(c.Markers[0]) || cr.mayHaveLostData(&before.Copy)) {
 		asks = append(asks, func() { earlier = cr.findMarker(ctx, c) })
 	}
 	background.Parallel(asks, func(_ int, ask func()) { ask() })
@@ -56,10 +57,10 @@ func (cr *Corrector) nameTerms(ctx context.Context, c *quota.Correction, r *quot
 }
 
 // mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.
-func (cr *Corrector) mayHaveLostData(c *quota.Copy, markerMemory time.Duration) bool {
+func (cr *Corrector) mayHaveLostData(c *quota.Copy) bool {
 	// Lost markers would have expired by now, even by another clock.
 	began, known := copies.WriterStart(c.Version.Writer)
-	if known && time.Since(began) > 2*markerMemory {
+	if known && time.Since(began) > 2*quota.CorrectionMemory {
 		return false
 	}
 
