@@ -78,14 +78,16 @@ func (p *player) busyCustomer() {
 
 func TestALeasedRequestIsBilledByItsAnswer(t *testing.T) {
 	t.Parallel()
-	example(t, "local", func(t *testing.T, l *life) {
-		l.setLeased(true)
-		for _, end := range []answer{{status: 401}, {status: 200, replayed: true}, {reported: true, byTicket: true}} {
-			last := l.burst(acme("payg", 1, "us"))
-			require.True(t, last.wasLeased())
-			l.correct(correction{purchase: last, by: byReceipt, trueCost: 7, region: "eu", id: l.newID("end"), end: &end})
-		}
-	})
+	for name, end := range map[string]answer{"an error": {status: 401}, "a replay": {status: 200, replayed: true}, "a job": {reported: true, byTicket: true}} {
+		t.Run(name, func(t *testing.T) {
+			example(t, "local", func(t *testing.T, l *life) {
+				l.setLeased(true)
+				last := l.burst(acme("payg", 1, "us"))
+				require.True(t, last.wasLeased())
+				l.correct(correction{purchase: last, by: byReceipt, trueCost: 7, region: "eu", id: l.newID("end"), end: &end})
+			})
+		})
+	}
 }
 
 func TestALifeUsesLeases(t *testing.T) {
