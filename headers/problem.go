@@ -37,7 +37,15 @@ type Problem struct {
 
 // Limited is the problem of a request that was denied. Its code is RATE_LIMITED, QUOTA_EXCEEDED,
 // MISSING_KEY or BLOCKED. Its status is 429, unless the policy's denial sets another.
+// A denial by require_known_key is UNKNOWN_KEY, with 401.
 func Limited(res *weirv1.CheckResponse) Problem {
+	if res.GetUnknownKey() {
+		return Problem{
+			Type: "/errors/unknown-key", Title: "Unknown API key", Status: http.StatusUnauthorized,
+			Detail: "The API key is missing or not valid.", Code: "UNKNOWN_KEY",
+		}
+	}
+
 	var denial *weirv1.Decision
 	for _, d := range res.GetDecisions() {
 		if !d.GetAllowed() && !d.GetShadow() {

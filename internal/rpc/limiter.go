@@ -59,6 +59,10 @@ func (s Limiter) check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 	if err != nil {
 		return nil, err
 	}
+	if refusal, err := s.refuseUnknownKey(m); refusal != nil || err != nil {
+		return refusal, err
+	}
+
 	a, err := s.Limiter.Check(ctx, r)
 	if err != nil {
 		return nil, err
@@ -105,10 +109,20 @@ func (s Limiter) CheckBatch(ctx context.Context, m *weirv1.CheckBatchRequest) (*
 func (s Limiter) checkAll(ctx context.Context, checks []*weirv1.CheckRequest, answer func(i int, r *weirv1.CheckResult)) {
 	requests, at := make([]regional.Request, 0, len(checks)), make([]int, 0, len(checks))
 	for i, check := range checks {
-		if r, err := s.request(check); err != nil {
+		var refusal *weirv1.CheckResponse
+		r, err := s.request(check)
+		if err == nil {
+			refusal, err = s.refuseUnknownKey(check)
+		}
+
+		switch {
+		case err != nil:
 			answer(i, failed(err))
-		} else {
-			requests, at = append(requests, r), append(at, i)
+		case refusal != nil:
+			answer(i, &weirv1.CheckResult{Response: refusal})
+		default:
+			requests = append(requests, r)
+			at = append(at, i)
 		}
 	}
 	err := s.Limiter.CheckAll(ctx, requests, func(n int, a regional.Answer) {

@@ -189,8 +189,8 @@ type CheckResponse struct {
 	Receipt string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	// Blocked is present when a block denies the request. No policy is then asked or charged, so only a look has decisions.
 	Blocked *Blocked `protobuf:"bytes,11,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	// Unknown key is true when require_known_key denies the request.
-	UnknownKey bool `protobuf:"varint,12,opt,name=unknown_key,json=unknownKey,proto3" json:"unknown_key,omitempty"`
+	// Unknown key is true when require_known_key denies the request. It is present whenever that was set, unless the node is too old to know it.
+	UnknownKey *bool `protobuf:"varint,12,opt,name=unknown_key,json=unknownKey,proto3,oneof" json:"unknown_key,omitempty"`
 	// Wait is how long an allowed request must sleep until its turn. Only checks with max_wait_ms get one.
 	WaitMs        int64 `protobuf:"varint,30,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -305,8 +305,8 @@ func (x *CheckResponse) GetBlocked() *Blocked {
 }
 
 func (x *CheckResponse) GetUnknownKey() bool {
-	if x != nil {
-		return x.UnknownKey
+	if x != nil && x.UnknownKey != nil {
+		return *x.UnknownKey
 	}
 	return false
 }
@@ -1919,7 +1919,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xcb\x03\n" +
+	"\x05_cost\"\xe0\x03\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1932,12 +1932,13 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x18\n" +
 	"\areceipt\x18\n" +
 	" \x01(\tR\areceipt\x12*\n" +
-	"\ablocked\x18\v \x01(\v2\x10.weir.v1.BlockedR\ablocked\x12\x1f\n" +
-	"\vunknown_key\x18\f \x01(\bR\n" +
-	"unknownKey\x12\x17\n" +
+	"\ablocked\x18\v \x01(\v2\x10.weir.v1.BlockedR\ablocked\x12$\n" +
+	"\vunknown_key\x18\f \x01(\bH\x01R\n" +
+	"unknownKey\x88\x01\x01\x12\x17\n" +
 	"\await_ms\x18\x1e \x01(\x03R\x06waitMsB\n" +
 	"\n" +
-	"\b_allowed\"a\n" +
+	"\b_allowedB\x0e\n" +
+	"\f_unknown_key\"a\n" +
 	"\aBlocked\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\"\n" +
