@@ -1,9 +1,6 @@
 package examples_test
 
 import (
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,15 +18,10 @@ import (
 // TestGuides runs each example against a node with its guide's policies, and types the guide's commands.
 func TestGuides(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds four programs")
+		t.Skip("builds three programs")
 	}
-	bin := guide.Build(t, "cmd/weir", "examples/service", "examples/login", "examples/openai")
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "Bearer sk-...", r.Header.Get("Authorization"), "the upstream gets the operator's key")
-		fmt.Fprint(w, `{"usage":{"total_tokens":12}}`)
-	}))
-	defer model.Close()
-	for example, name := range map[string]string{"service": "go-services", "login": "protect-a-login", "openai": "language-model-budgets"} {
+	bin := guide.Build(t, "cmd/weir", "examples/service", "examples/login")
+	for example, name := range map[string]string{"service": "go-services", "login": "protect-a-login"} {
 		t.Run(name, func(t *testing.T) {
 			page := guide.Read(t, "../docs/guides/"+name+".md")
 			if strings.Contains(string(page), "```go") {
@@ -44,7 +36,7 @@ func TestGuides(t *testing.T) {
 			}
 			node, address := guide.Node(t, bin, page.Blocks(t, "yaml")[0]), testenv.Address(t)
 			cmd := exec.CommandContext(t.Context(), filepath.Join(bin, example))
-			page = page.Replace("localhost:8081", node, "localhost:8000", address, "https://api.openai.com", model.URL)
+			page = page.Replace("localhost:8081", node, "localhost:8000", address)
 			start := regexp.MustCompile(`(WEIR=.*) go run \./examples/` + example).FindStringSubmatch(string(page))
 			require.NotNil(t, start, "the page must show how to start the example")
 			require.NotContains(t, start[1], "https://", "the test must stay on this host")

@@ -45,9 +45,11 @@ suite_networks() {
 	PATH=$PWD/bin/test:$PATH go_test -tags interop -exec 'unshare --net' ./internal/test/namespaces -parallel 4
 }
 
-suite_openai() {
-	use openai openai-node
-	go_test -tags interop -run '^TestInterop' ./examples/openai
+suite_models() {
+	need curl curl
+	need_backends
+	use ollama llama.cpp model-sdks model openai-node
+	go_test -tags interop -run '^TestInterop' -v ./internal/test/models
 }
 
 suite_valkey() { use valkey && redis_tests; }

@@ -32,7 +32,7 @@ simulations=(./regional ./internal/test/lives)
 # These start first, so that none of them runs alone at the end.
 slowest=(./internal/app ./cmd/weir ./embedded/inprocess ./lua ./gateway ./usage ./middleware ./migrations)
 # Their tests drive programs in other processes, where the race detector cannot see.
-outside=(./cmd/weir ./gateway ./examples ./examples/openai ./internal/test/month ./internal/test/sites ./migrations)
+outside=(./cmd/weir ./gateway ./examples ./internal/test/models ./internal/test/month ./internal/test/sites ./migrations)
 
 module=$(go list -m)
 
@@ -75,7 +75,7 @@ compile() { GOGC=400 go list -e -test -export "$@" &>/dev/null || true; }
 # install_tools builds testrun, and the programs that tests then find up to date; see guide.Install.
 install_tools() {
 	GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s \
-		./cmd/weir ./examples/{service,login,openai} ./internal/test/testenv/cmd/testrun
+		./cmd/weir ./examples/{service,login} ./internal/test/testenv/cmd/testrun
 }
 
 # prepare installs programs while Go downloads and compiles.

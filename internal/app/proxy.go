@@ -182,10 +182,10 @@ func (p *proxyProcess) serve(signal context.Context) error {
 
 	endpoints := p.adminEndpoints(signal)
 	settings := &member.Settings{Name: host, TLS: p.tls}
-	watch := settings.NewWatch(p.registry, map[string]string{"--token-file": p.tokenFile})
+	watch := settings.NewWatch(p.registry, map[string]string{"--token-file": p.tokenFile, "--app-key-file": p.metering.appKeyFile})
 	group.Go(func() error { watch.Run(running); return nil })
 	group.Go(func() error { p.tokenProbe.run(running); return nil })
-	group.Go(settings.ReloadJob(running, p.protection, nil, p.registry, p.reloadToken))
+	group.Go(settings.ReloadJob(running, p.protection, nil, p.registry, p.reloadToken, p.metering.reloadAppKey))
 	group.Go(func() error { return serve.HTTP(running, p.admin, endpoints) })
 
 	server := proxy.NewServer(closeConnectionsAfter(signal, traces.Proxy(p.proxy)))

@@ -30,7 +30,8 @@ var parameterName = regexp.MustCompile(`^[\w$-][\w$.:\[\]-]*$`)
 // ProxyConfig is weir proxy.
 type ProxyConfig struct {
 	// handler is completed by Run.
-	handler proxy.Config
+	handler  proxy.Config
+	metering meteringFlags
 
 	listen, adminListen string
 	app                 string
@@ -69,6 +70,7 @@ func (c *ProxyConfig) Register(f *pflag.FlagSet) {
 	f.BoolVar(&h.BillErrors, "bill-errors", false, "also bill requests that the app answers with 5xx, or does not answer; a quota's bill field wins")
 	f.StringToInt64Var(&h.Estimates, "estimate", nil, "reserve so much of a unit with each request until the app reports its cost, as `UNIT=N`; may be repeated (default: 0)")
 	f.Lookup("estimate").DefValue = ""
+	c.metering.register(f)
 
 	f.Var(quota.DurationFlag(&c.shutdownDelay, 5*time.Second), "shutdown-delay", "after SIGTERM, keep accepting requests for this time while health checks fail")
 	f.Var(quota.DurationFlag(&c.shutdownGrace, defaultShutdownGrace), "shutdown-grace", "until this time after SIGTERM, let requests and sockets finish; keep it 10s below the time to SIGKILL")
@@ -111,6 +113,9 @@ func (c *ProxyConfig) handlerConfig() (h proxy.Config, err error) {
 	maps.Copy(h.Attributes, c.handler.Attributes)
 	maps.DeleteFunc(h.Attributes, func(_, value string) bool { return value == "" })
 
+	if err := c.metering.addTo(&h); err != nil {
+		return h, err
+	}
 	h.App, err = appURL(c.app)
 	return h, err
 }

@@ -112,6 +112,29 @@ func (a *admission) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.next.ServeHTTP(w, r)
 }
 
+// room is the memory that an admitted request takes for its buffers.
+type room struct {
+	caller *callerConn
+	taken  demand
+}
+
+func roomFor(r *http.Request) *room {
+	caller, _ := r.Context().Value(callerKey{}).(*callerConn) // ConnContext has set it
+	return &room{caller: caller}
+}
+
+func (r *room) take(bytes int64) bool {
+	a := r.caller.admission
+	if short := a.capacity.admit(&r.caller.holder, demand{bytes: bytes}); short != noShortage {
+		a.refused.WithLabelValues(string(short)).Inc()
+		return false
+	}
+	r.taken.bytes += bytes
+	return true
+}
+
+func (r *room) free() { r.caller.admission.capacity.release(&r.caller.holder, r.taken) }
+
 // measureHead returns the number of header lines, with the announced trailers, and the memory that one copy of the head takes.
 func measureHead(r *http.Request) (lines int, bytes int64) {
 	lines = 1 + len(r.Trailer) // net/http has taken Host out of the map

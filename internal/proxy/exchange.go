@@ -47,6 +47,9 @@ type exchange struct {
 	began      time.Time
 	peer       peer
 	attributes map[string]string
+	estimates  map[string]int64
+	// metered is nil without Config.Metering.
+	metered *metered
 	// upload is nil for a request without a body.
 	upload *upload
 	// header is what the app gets. The check may see further keys.
@@ -78,7 +81,7 @@ func exchangeIn(ctx context.Context) *exchange {
 func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 	x.report.status = http.StatusBadGateway
 	x.request = client.RequestIn(r.Context())
-	if x.request != nil && x.request.MustFinish() {
+	if x.request != nil && x.metered == nil && x.request.MustFinish() {
 		x.outlastsCaller.Store(true)
 		x.ticket = x.request.Ticket()
 	}
@@ -132,6 +135,12 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // receive takes the head of the app's answer.
 func (x *exchange) receive(res *http.Response) error {
+	if x.metered != nil {
+		if err := x.receiveMetered(res); err != nil {
+			return err
+		}
+	}
+
 	x.outcome = served
 	switch {
 	case x.callerLeft():
@@ -177,6 +186,9 @@ func (x *exchange) receive(res *http.Response) error {
 // fail answers a request that got no answer from the app.
 func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	x.closeIfUploading()
+	if x.metered != nil {
+		x.metered.Fail(err)
+	}
 
 	op, _ := errors.AsType[*net.OpError](err)
 	unreachable := op != nil && op.Op == "dial" && !errors.Is(err, context.Canceled)
@@ -186,16 +198,16 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 		if x.upload == nil || x.upload.complete.Load() { // a caller that has closed only its half must not read that nothing ran
 			panic(http.ErrAbortHandler) //nolint:forbidigo // this asks net/http to drop the connection
 		}
-		headers.Invalid("The request was broken off.").Write(w)
+		x.proxy.refuse(w, x.in, headers.Invalid("The request was broken off."))
 		return
 	}
 
 	x.outcome = noAnswer
 	x.report = report{status: http.StatusBadGateway}
 	x.proxy.log.Warn(x.in.Context(), "the app did not answer; check --app, and that the app is running", "app", x.proxy.config.App.String(), "error", err)
-	headers.Problem{
+	x.proxy.refuse(w, x.in, headers.Problem{
 		Type: "/errors/bad-gateway", Title: "Bad gateway", Status: http.StatusBadGateway, Detail: "The service did not answer.", Code: "BAD_GATEWAY",
-	}.Write(w)
+	})
 }
 
 func (x *exchange) callerLeft() bool {

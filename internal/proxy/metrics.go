@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/weirhq/weir/internal/proxy/tokens"
 	"github.com/weirhq/weir/internal/rpc/client/finishes"
 	"github.com/weirhq/weir/middleware"
 )
@@ -14,6 +15,7 @@ type metrics struct {
 	requests     map[outcome]prometheus.Counter
 	unbilled     map[finishes.Cause]prometheus.Counter
 	invalidCosts prometheus.Counter
+	model        modelMetrics
 }
 
 func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight *atomic.Int64) *metrics {
@@ -34,6 +36,7 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 	}, func() float64 { return float64(limiter.Stats().Lost) })
 
 	m := &metrics{
+		model:    newModelMetrics(with),
 		requests: map[outcome]prometheus.Counter{},
 		unbilled: map[finishes.Cause]prometheus.Counter{},
 		invalidCosts: with.NewCounter(prometheus.CounterOpts{
@@ -58,4 +61,40 @@ func newMetrics(reg prometheus.Registerer, limiter *middleware.Limiter, inFlight
 		m.unbilled[cause] = unbilled.WithLabelValues(string(cause))
 	}
 	return m
+}
+
+// modelMetrics are those of Metering.
+type modelMetrics struct {
+	tokens, answers, refusals *prometheus.CounterVec
+	outOfBudget               prometheus.Counter
+}
+
+func newModelMetrics(with promauto.Factory) modelMetrics {
+	counters := func(name, help, label string, values ...string) *prometheus.CounterVec {
+		vec := with.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
+		for _, value := range values {
+			vec.WithLabelValues(value)
+		}
+		return vec
+	}
+
+	return modelMetrics{
+		tokens: counters("weir_proxy_tokens_total", "Tokens that weir proxy --meter-tokens has charged.", "unit", tokens.UnitInput, tokens.UnitOutput),
+		answers: counters("weir_proxy_model_answers_total",
+			"Calls to a model, by what they were charged: the reported usage, an estimated one after a cut, what was reserved, or nothing after a failure.",
+			"charged", string(tokens.Reported), string(tokens.Estimated), string(tokens.Reserved), string(tokens.Nothing)),
+		refusals: counters("weir_proxy_model_refusals_total", "Requests that weir proxy --meter-tokens has answered itself, by the code of its error.",
+			"code", "UNKNOWN_KEY", "UNKNOWN_ROUTE", "INVALID_REQUEST", "RATE_LIMITED", "QUOTA_EXCEEDED", "MISSING_KEY", "BLOCKED", "UNAVAILABLE", "BAD_GATEWAY"),
+		outOfBudget: with.NewCounter(prometheus.CounterOpts{Name: "weir_proxy_model_streams_denied_total", Help: "Streams of a model that a quota has ended."}),
+	}
+}
+
+func (m *modelMetrics) settled(used map[string]int64, basis tokens.Basis, outOfBudget bool) {
+	for _, unit := range []string{tokens.UnitInput, tokens.UnitOutput} {
+		m.tokens.WithLabelValues(unit).Add(float64(used[unit]))
+	}
+	m.answers.WithLabelValues(string(basis)).Inc()
+	if outOfBudget {
+		m.outOfBudget.Inc()
+	}
 }

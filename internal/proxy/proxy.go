@@ -6,6 +6,8 @@
 // When the caller hangs up, the call to the app ends only if no bill or slot depends on it. The app may go on
 // working, so the caller could otherwise exceed a concurrency limit, and avoid a cost that is reported afterwards.
 // The answer's status and reported cost join the message that ends the request (report.go).
+//
+// Before a model server, package tokens reads the request and its answer, and a hang-up ends the call at once (metering.go).
 package proxy
 
 import (
@@ -60,6 +62,8 @@ type Config struct {
 	BillErrors bool
 	// Estimates are reserved by unit with every check.
 	Estimates map[string]int64
+	// Metering is nil unless the app is a model server.
+	Metering *Metering
 }
 
 // Proxy limits the requests to one app.
@@ -71,6 +75,8 @@ type Proxy struct {
 	// chain answers preflights, and screens, checks and forwards the other requests.
 	chain http.Handler
 	app   *transport
+	// meter is nil without Config.Metering.
+	meter *meter
 
 	limiter *middleware.Limiter
 	metrics *metrics
@@ -104,12 +110,20 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 		config: c, guarded: guardHeaders(c), skips: skips, app: newTransport(c.App, c.AppTLS),
 		hangUpWait: 5 * time.Minute, discardWait: 2 * time.Second, abortWait: time.Second,
 	}
-	limiter := middleware.New(middleware.Config{
+	checks := middleware.Config{
 		Node: c.Node, CheckTimeout: c.CheckTimeout, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
 		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
-		Cost:     func(*http.Request) middleware.Cost { return middleware.Cost{Units: c.Estimates} },
-	})
+		Cost: func(r *http.Request) middleware.Cost {
+			return middleware.Cost{Units: exchangeIn(r.Context()).estimates}
+		},
+	}
+	if c.Metering != nil {
+		if err := p.addMeter(&checks); err != nil {
+			return nil, err
+		}
+	}
 
+	limiter := middleware.New(checks)
 	limited := limiter.HTTP(admitted{p})
 	p.chain, err = middleware.AllowOrigins(p.screen(limited), c.Origins...)
 	if err != nil {
@@ -144,7 +158,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.inFlight.Add(1)
 	defer p.inFlight.Add(-1)
 
-	x := &exchange{proxy: p, began: time.Now(), peer: p.peerOf(r), attributes: p.config.Attributes, outcome: notForwarded}
+	x := &exchange{proxy: p, began: time.Now(), peer: p.peerOf(r), attributes: p.config.Attributes, estimates: p.config.Estimates, outcome: notForwarded}
 	defer func() { p.metrics.requests[x.outcome].Inc() }()
 
 	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
@@ -173,16 +187,19 @@ func (p *Proxy) screen(limited http.Handler) http.Handler {
 		}
 
 		if err != nil {
-			headers.Invalid(err.Error()).Write(w)
+			p.refuse(w, r, headers.Invalid(err.Error()))
 			return
 		}
 		p.guarded.clean(r.Header, x.peer.listed)
 		x.header = r.Header
 
-		if p.skips(r) {
+		switch {
+		case p.meter != nil:
+			p.serveMetered(w, r, limited)
+		case p.skips(r):
 			x.forward(w, r)
-			return
+		default:
+			limited.ServeHTTP(w, p.withQueryKeys(r))
 		}
-		limited.ServeHTTP(w, p.withQueryKeys(r))
 	})
 }

@@ -27,11 +27,22 @@ func (a admitted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if warnings := client.RequestIn(r.Context()).Response.GetWarnings(); len(warnings) > 0 && len(a.proxy.config.Estimates) > 0 {
 		a.proxy.log.Warn(r.Context(), "a part of --estimate is not reserved", "cause", warnings[0])
 	}
-	exchangeIn(r.Context()).forward(w, r)
+	if x := exchangeIn(r.Context()); x.metered == nil || x.admitMetered(w, r) {
+		x.forward(w, r)
+	}
 }
 
-// Unbilled counts a request that stays unbilled.
-func (a admitted) Unbilled(cause finishes.Cause) { a.proxy.metrics.unbilled[cause].Inc() }
+// RequiresKnownKey is true before a model server, which has no customers' keys.
+func (a admitted) RequiresKnownKey() bool {
+	return a.proxy.meter != nil && !a.proxy.meter.AllowUnknownKeys
+}
+
+// Unbilled counts a request that stays unbilled. A meter offers more units than most policies have.
+func (a admitted) Unbilled(cause finishes.Cause) {
+	if a.proxy.meter == nil || cause != finishes.UnknownUnit {
+		a.proxy.metrics.unbilled[cause].Inc()
+	}
+}
 
 // report is what the app's answer says about the bill.
 type report struct {
@@ -100,6 +111,11 @@ func (x *exchange) finish(ctx context.Context) {
 		if failed { // without the status, the node would lower the rate limits
 			x.dropCostsBelowEstimates(&answer.Cost)
 		}
+	}
+
+	if x.metered != nil {
+		x.settleMetered(answer)
+		return
 	}
 	x.request.Answered(answer)
 }

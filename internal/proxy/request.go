@@ -132,6 +132,11 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	// The server fills in this map at the end of the body, so a copy would stay empty.
 	r.Out.Trailer = r.In.Trailer
 	x.proxy.guarded.cleanTrailer(r.Out.Trailer)
+
+	if x.metered != nil {
+		r.Out.Host = cmp.Or(x.proxy.config.App.Host, "localhost") // Ollama refuses any other
+		x.metered.Rewrite(r.Out)
+	}
 }
 
 // target returns the app's URL with the path and query as they were sent.

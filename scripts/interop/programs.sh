@@ -24,7 +24,13 @@ use() {
 		buf) provide from_conda buf 1.66.0 buf --version ;;
 		helm) provide from_conda kubernetes-helm 4.2.0 helm version ;;
 		golangci-lint) provide from_conda golangci-lint 2.12.2 golangci-lint version ;;
-		openai) provide from_requirements openai 3.51.0 python3 -c 'import openai; print(openai.__version__)' ;;
+		# These two are always taken from bin/interop. llama.cpp's build does not know its version, and Ollama asks a server for it.
+		ollama) provide from_conda_for_cpu ollama 0.24.0 true ;;
+		llama.cpp) provide from_conda_for_cpu llama.cpp 9222 true ;;
+		model-sdks) provide from_requirements model-sdks 2.25.0 python3 -c 'import anthropic, openai, tokenizers; print(anthropic.__version__)' ;;
+		# This needs model-sdks, and sets WEIR_TEST_MODEL to its folder.
+		model) provide from_hugging_face HuggingFaceTB/SmolLM2-135M-Instruct main true ;;
+		litellm) provide from_requirements litellm 1.116.0 true ;;
 		openai-node) provide from_npm_library openai 7.79.0 node -p 'require("openai/version").VERSION' ;;
 		workerd) provide from_npm workerd 1.20261211.1 workerd --version ;;
 		oldest-node) provide from_conda nodejs 20.17.0 node --version ;;
@@ -49,11 +55,19 @@ provide() {
 	fi
 	PATH=$dir/bin:$PATH
 	[ "$installer" != from_npm_library ] || export NODE_PATH=$dir/node_modules
+	[ "$installer" != from_hugging_face ] || export WEIR_TEST_MODEL=$dir
 }
 
 from_conda() {
 	command -v micromamba >/dev/null || { echo "micromamba is missing; it installs programs from conda-forge" && return 1; }
 	micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "$2==$3"
+}
+
+from_conda_for_cpu() { from_conda "$1" "$2" "$3 cpu*"; }
+
+from_hugging_face() {
+	HF_HUB_DISABLE_TELEMETRY=1 hf download --quiet --local-dir "$1" --revision "$3" "$2" \
+		{config,generation_config,special_tokens_map,tokenizer,tokenizer_config}.json model.safetensors
 }
 
 from_requirements() {

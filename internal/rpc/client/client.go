@@ -4,7 +4,7 @@
 //  1. Client.Admit waits for the check's turn in the backlog (package backlog).
 //  2. It sends the check (package nodes), and waits for the answer.
 //  3. If the check lost against a request that was just ending, it sends it once more (second_check.go).
-//  4. The Request renews its slots while the handler runs (request.go).
+//  4. The Request renews its slots while the handler runs (request.go), and may reserve further costs (extend.go).
 //  5. Request.End puts one message with the slots and the answer (answer.go) into a queue (package finishes).
 package client
 
@@ -47,6 +47,8 @@ type Stats struct{ Shed, Failed, Refused, Lost int64 }
 type Client struct {
 	node    Node
 	timeout time.Duration
+	// requiresKnownKey is that of a Proxy.
+	requiresKnownKey bool
 
 	backlog  *backlog.Backlog
 	finishes *finishes.Queue
@@ -71,10 +73,15 @@ func New(node Node, finisher finishes.Finisher, timeout time.Duration) *Client {
 type Proxy interface {
 	// Unbilled counts a request that stays unbilled. It must not block.
 	Unbilled(finishes.Cause)
+	// RequiresKnownKey reports whether its checks set require_known_key.
+	RequiresKnownKey() bool
 }
 
 // ServeProxy makes the client keep the requests that are served without a decision. It must precede the first check.
-func (c *Client) ServeProxy(p Proxy) { c.finishes.ServeProxy(p.Unbilled) }
+func (c *Client) ServeProxy(p Proxy) {
+	c.finishes.ServeProxy(p.Unbilled)
+	c.requiresKnownKey = p.RequiresKnownKey()
+}
 
 // Stats returns the counts since New.
 func (c *Client) Stats() Stats {
@@ -90,6 +97,7 @@ func (c *Client) Admit(ctx context.Context, check *weirv1.CheckRequest) (*Reques
 	// A caller who hangs up must not cancel the check: only the answer says whether it took a slot.
 	// Nor may its deadline apply, since a short one earns overdrafts.
 	ctx = context.WithoutCancel(ctx)
+	check.RequireKnownKey = c.requiresKnownKey
 
 	ending := c.markEnding(check)
 	r, err := c.checkInTurn(ctx, check)
@@ -99,18 +107,24 @@ func (c *Client) Admit(ctx context.Context, check *weirv1.CheckRequest) (*Reques
 	return r, err
 }
 
-// checkInTurn has no timeout for the wait in the backlog, or a caller could pass unchecked by sending enough.
 func (c *Client) checkInTurn(ctx context.Context, check *weirv1.CheckRequest) (*Request, error) {
-	if err := c.backlog.Enter(ctx, callerOf(check)); err != nil {
-		c.countUnsent(ctx, err)
-		return c.undecided(ctx, check, true), err
-	}
-
-	res, err := c.send(ctx, check, func() (*weirv1.CheckResponse, error) { return nodes.Check(ctx, c.node, check, c.timeout) })
+	res, uncharged, err := c.ask(ctx, check)
 	if err != nil {
-		return c.undecided(ctx, check, errors.Is(err, backlog.ErrOverloaded) || nodes.Uncharged(err)), err
+		return c.undecided(ctx, check, uncharged), err
 	}
 	return c.Track(ctx, check, res), nil
+}
+
+// ask has no timeout for the wait in the backlog, or a caller could pass unchecked by sending enough.
+// After an error, uncharged says that no node can have charged the check.
+func (c *Client) ask(ctx context.Context, check *weirv1.CheckRequest) (res *weirv1.CheckResponse, uncharged bool, err error) {
+	if err := c.backlog.Enter(ctx, callerOf(check)); err != nil {
+		c.countUnsent(ctx, err)
+		return nil, true, err
+	}
+
+	res, err = c.send(ctx, check, func() (*weirv1.CheckResponse, error) { return nodes.Check(ctx, c.node, check, c.timeout) })
+	return res, err != nil && (errors.Is(err, backlog.ErrOverloaded) || nodes.Uncharged(err)), err
 }
 
 func (c *Client) undecided(ctx context.Context, check *weirv1.CheckRequest, uncharged bool) *Request {

@@ -1,0 +1,182 @@
+package proxy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/proxy/tokens"
+	"github.com/weirhq/weir/internal/rpc/client"
+	"github.com/weirhq/weir/middleware"
+)
+
+// modelRoutes are always free.
+var modelRoutes = []string{"GET /v1/models", "GET /v1/models/*"}
+
+// Metering configures a proxy before a model server.
+type Metering struct {
+	tokens.Meter
+	// FreeRoutes are patterns of the other routes that the app gets. They are checked, and use no tokens.
+	FreeRoutes []string
+	// AllowUnknownKeys admits API keys that are not in the directory.
+	AllowUnknownKeys bool
+	// FailOpen limits the refusal of undecided requests to Config.ClosedRoutes.
+	FailOpen bool
+}
+
+// meter is the state of a proxy with Metering.
+type meter struct {
+	*Metering
+	isFree       func(*http.Request) bool
+	reservations tokens.Reservations
+}
+
+// addMeter refuses patterns that cover a metered route, since its other spellings would then be free.
+func (p *Proxy) addMeter(checks *middleware.Config) error {
+	c := p.config.Metering
+	isFree, err := matchEveryReading(slices.Concat(modelRoutes, c.FreeRoutes))
+	if err != nil {
+		return fmt.Errorf("--free-routes: %w", err)
+	}
+
+	for _, path := range tokens.Paths() {
+		r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: path}}
+		for flag, covers := range map[string]bool{"--free-routes": isFree(r), "--skip-check": p.skips(r)} {
+			if covers {
+				return fmt.Errorf(`%s covers POST %s, whose tokens would not be billed; list single routes, such as "GET /api/tags"`, flag, path)
+			}
+		}
+	}
+
+	p.meter = &meter{Metering: c, isFree: isFree}
+	checks.Render = p.deny
+	if !c.FailOpen {
+		checks.Closed = func(map[string]string) bool { return true }
+	}
+	return nil
+}
+
+// metered is the part of an exchange that only a proxy with Metering has.
+type metered struct {
+	*tokens.Call
+	reservation *tokens.Reservation
+	// budget is set once a check has admitted the request.
+	budget *client.Extensible
+}
+
+// serveMetered reads a screened request, and passes it to limited unless it must be refused.
+func (p *Proxy) serveMetered(w http.ResponseWriter, r *http.Request, limited http.Handler) {
+	x := exchangeIn(r.Context())
+	memory := roomFor(r)
+	defer memory.free()
+
+	call, problem := p.readCall(r, memory.take)
+	if problem != nil {
+		p.refuse(w, r, *problem)
+		return
+	}
+
+	x.metered = &metered{Call: call}
+	x.estimates = call.Reservation()
+	if p.skips(r) {
+		x.forward(w, r)
+		return
+	}
+
+	if model := call.Model(); model != "" {
+		attributes := map[string]string{tokens.ModelAttribute: model}
+		maps.Copy(attributes, x.attributes)
+		x.attributes = attributes
+	}
+
+	r = p.withQueryKeys(r)
+	x.metered.reservation = p.meter.reservations.Begin(p.guarded.keyIn(r.Header), x.estimates)
+	defer func() {
+		if x.metered.budget == nil { // otherwise its settlement ends it
+			x.metered.reservation.End()
+		}
+	}()
+	limited.ServeHTTP(w, r)
+}
+
+func (p *Proxy) readCall(r *http.Request, take tokens.Room) (*tokens.Call, *headers.Problem) {
+	switch {
+	case tokens.IsMetered(r):
+		return p.meter.Read(r, take)
+	case p.meter.isFree(r), p.skips(r):
+		return p.meter.Free(), nil
+	}
+	return nil, &headers.Problem{
+		Status: http.StatusNotFound, Code: "UNKNOWN_ROUTE",
+		Detail: "This route is not offered. Use GET /v1/models, or POST " + strings.Join(tokens.Paths(), ", ") + ".",
+	}
+}
+
+// keyIn returns one of a request's API keys, or nothing.
+func (g guardedHeaders) keyIn(h http.Header) (key string) {
+	for _, name := range g.keys {
+		key = cmp.Or(key, strings.TrimPrefix(h.Get(name), "Bearer "))
+	}
+	return key
+}
+
+// refuse answers with a problem, in the format of the app's API if the proxy knows that.
+func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, problem headers.Problem) {
+	if p.meter == nil {
+		problem.Write(w)
+		return
+	}
+	p.metrics.model.refusals.WithLabelValues(problem.Code).Inc()
+	tokens.Refuse(w, r, problem)
+}
+
+// deny answers a metered request that its check has not admitted.
+func (p *Proxy) deny(w http.ResponseWriter, r *http.Request, problem headers.Problem) {
+	p.refuse(w, r, exchangeIn(r.Context()).metered.reservation.Soften(problem, w.Header()))
+}
+
+// admitMetered refuses and refunds a request whose node has ignored require_known_key. It reports whether the request may go on.
+func (x *exchange) admitMetered(w http.ResponseWriter, r *http.Request) bool {
+	request := client.RequestIn(r.Context())
+	if request.Check.GetRequireKnownKey() && request.Response != nil && request.Response.UnknownKey == nil {
+		x.proxy.log.Warn(r.Context(), "refusing requests with 503, because a node is too old to refuse unknown API keys; upgrade the nodes, or set --allow-unknown-keys")
+		request.Answered(client.Answer{Cost: client.Correction{Refund: weirv1.RefundScope_REFUND_SCOPE_ALL}})
+		x.proxy.refuse(w, r, headers.Unavailable("The API key cannot be verified now."))
+		return false
+	}
+
+	x.metered.budget = request.Extensible()
+	if x.estimates != nil {
+		x.metered.reservation.Admit()
+	}
+	return true
+}
+
+// receiveMetered takes the app's answer before the rest of the proxy sees it.
+func (x *exchange) receiveMetered(res *http.Response) error {
+	if x.metered.RefusedByAccount(res.StatusCode) {
+		x.proxy.log.Warn(x.in.Context(), "the app refuses its key, or limits its rate; check --app-key", "status", res.StatusCode, "request", res.Header.Get("X-Request-Id"))
+	}
+	return x.metered.Receive(res, x.metered.budget.Extend)
+}
+
+// settleMetered replaces what the request has reserved with the tokens that it has used.
+func (x *exchange) settleMetered(answer client.Answer) {
+	m := x.metered
+	answer.Cost = client.Correction{} // the usage is the only report
+	used, basis := m.Used()
+	if used == nil {
+		x.request.Answered(answer)
+		m.reservation.End()
+		return
+	}
+
+	x.proxy.metrics.model.settled(used, basis, m.OutOfBudget())
+	m.budget.Settle(answer, used, m.reservation.End)
+}

@@ -1,0 +1,184 @@
+package tokens
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+)
+
+// estimatedInput is that of the requests in these tests.
+const estimatedInput = 2
+
+func anyRoom(int64) bool { return true }
+
+func anyBudget(map[string]int64) *weirv1.CheckResponse { return nil }
+
+// answered returns a call whose request has some fields, and the body that its caller gets.
+func answered(t testing.TB, path, fields string, answer io.Reader, room Room, budget Budget) (*Call, io.Reader) {
+	t.Helper()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(`{`+fields+`}`))
+	call, problem := new(Meter).Read(r, room)
+	require.Nil(t, problem)
+	call.reserved.input = estimatedInput
+	call.Rewrite(r)
+	_, _ = io.Copy(io.Discard, r.Body)
+
+	res := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(answer), ContentLength: -1, Request: r}
+	if strings.Contains(fields, `"stream":true`) {
+		res.Header.Set("Content-Type", "text/event-stream")
+	}
+	require.NoError(t, call.Receive(res, budget))
+	return call, res.Body
+}
+
+func events(data ...string) string { return "data: " + strings.Join(data, "\n\ndata: ") + "\n\n" }
+
+func delta(fields string) string { return `{"choices":[{"delta":{` + fields + `}}]}` }
+
+func TestWhatAnAnswerIsBilled(t *testing.T) {
+	const (
+		stream      = `"stream":true,"stream_options":{"include_usage":true},"max_tokens":1`
+		chatUsage   = `"usage":{"prompt_tokens":30,"completion_tokens":7,"total_tokens":37,"prompt_tokens_details":{"cached_tokens":20}}`
+		zeros       = `{"choices":[{"text":"%s"}],"usage":{"prompt_tokens":0,"completion_tokens":0,"total_tokens":0}}`
+		totals      = `{"choices":[{"delta":{"content":"a"}}],"usage":{"prompt_tokens":30,"completion_tokens":%d}}`
+		start       = `{"type":"message_start","message":{"usage":{"input_tokens":4,"cache_read_input_tokens":20,"cache_creation_input_tokens":6,"output_tokens":1}}}`
+		textDelta   = `{"type":"content_block_delta","delta":{"type":"text_delta","text":"Hi"}}`
+		ofOneChoice = `{"choices":[],"usage":{"prompt_tokens":1,"completion_tokens":2},"timings":{}}`
+	)
+	word := delta(`"role":"assistant","content":" river"`)
+	long := strings.Repeat("A", 32_000)
+	hangUp := context.Canceled
+
+	for name, c := range map[string]struct {
+		path, fields, answer string
+		end                  error
+		want                 usage
+	}{
+		"chat":                 {chatPath, `"max_tokens":1`, "{\n" + chatUsage + `,"choices":[{"message":{"content":"Hi"}}]}`, nil, usage{30, 20, 7}},
+		"only a total":         {chatPath, `"n":1`, `{"usage":{"total_tokens":100}}`, nil, usage{estimatedInput, 0, 98}},
+		"reasoning in a total": {chatPath, `"n":1`, `{"usage":{"prompt_tokens":5,"completion_tokens":1,"total_tokens":50}}`, nil, usage{5, 0, 45}},
+		"an echoed field":      {responsesPath, `"n":1`, `{"usage":{"input_tokens":70},"tools":[{"usage":{"input_tokens":1}}]}`, nil, usage{70, 0, 0}},
+		"a reported 0":         {chatPath, `"n":1`, `{"usage":{"total_tokens":0}}`, nil, usage{}},
+		"text with zeros":      {completionsPath, `"max_tokens":9`, fmt.Sprintf(zeros, long), nil, usage{estimatedInput, 0, 8000}},
+		"no usage":             {chatPath, `"max_tokens":900`, `{}`, nil, usage{estimatedInput, 0, 900}},
+		"an error with 200":    {chatPath, `"n":1`, `{"error":{}}`, nil, usage{}},
+		"no body":              {chatPath, `"n":1`, ``, nil, usage{}},
+		"negative counts":      {chatPath, `"n":1`, `{"usage":{"prompt_tokens":-5,"completion_tokens":3}}`, nil, usage{0, 0, 3}},
+
+		"a chat stream":        {chatPath, stream, events(word, `{"choices":[],`+chatUsage+`}`, "[DONE]"), nil, usage{30, 20, 7}},
+		"a lower report":       {chatPath, stream, events(delta(`"content":"`+long+`"`), `{`+chatUsage+`}`), hangUp, usage{30, 20, 7}},
+		"running totals":       {chatPath, stream, events(fmt.Sprintf(totals, 3), fmt.Sprintf(totals, 9), "[DONE]"), hangUp, usage{30, 0, 9}},
+		"data in two lines":    {chatPath, stream, ": ping\r\n\r\ndata:{\"usage\":\r\ndata:{\"total_tokens\":70}}\r\n\r\n", nil, usage{estimatedInput, 0, 68}},
+		"a response's stream":  {responsesPath, stream, events(`{"delta":"Hi"}`, `{"response":{"usage":{"input_tokens":9,"input_tokens_details":{"cached_tokens":4},"output_tokens":5}}}`), nil, usage{9, 4, 5}},
+		"a message's stream":   {messagesPath, stream, events(start, textDelta, `{"delta":{"stop_reason":"end_turn"},"usage":{"input_tokens":null,"output_tokens":5}}`), nil, usage{30, 20, 5}},
+		"choices of llama.cpp": {chatPath, stream + `,"n":2`, events(word, word, ofOneChoice, word, word, ofOneChoice), nil, usage{1, 0, 4}},
+		"prompts of llama.cpp": {completionsPath, stream + `,"prompt":["a","b"]`, events(word, word, word, ofOneChoice), nil, usage{estimatedInput, 0, 3}},
+
+		"cut beyond its maximum":   {chatPath, stream, events(word, word, word), hangUp, usage{estimatedInput, 0, 3}},
+		"cut after running totals": {chatPath, stream, events(fmt.Sprintf(totals, 3), fmt.Sprintf(totals, 9)), hangUp, usage{30, 0, 9}},
+		"cut after zeros":          {completionsPath, stream, events(fmt.Sprintf(zeros, "a"), fmt.Sprintf(zeros, "b"), fmt.Sprintf(zeros, "")), hangUp, usage{estimatedInput, 0, 2}},
+		"cut message":              {messagesPath, stream, events(start, textDelta, textDelta, textDelta), nil, usage{30, 20, 3}},
+		"cut tool call":            {chatPath, stream, events(delta(`"tool_calls":[{"id":"call","function":{"arguments":"` + long + `"}}]`)), hangUp, usage{estimatedInput, 0, 8000}},
+		"cut reasoning":            {chatPath, stream, events(delta(`"reasoning":"Hm"`), delta(`"reasoning_content":"Hm"`)), hangUp, usage{estimatedInput, 0, 2}},
+		"cut thinking":             {messagesPath, stream, events(`{"delta":{"thinking":"Hm"}}`, `{"delta":{"signature":"`+long+`"}}`), hangUp, usage{estimatedInput, 0, 1}},
+		"cut audio":                {chatPath, stream, events(delta(`"audio":{"data":"`+long+`"}`), `{"delta":"`+long+`","type":"response.audio.delta"}`), hangUp, usage{estimatedInput, 0, 2}},
+		"cut before any output":    {responsesPath, stream, events(`{"type":"response.created","error":null}`), hangUp, usage{estimatedInput, 0, 0}},
+
+		"an error before any output": {messagesPath, stream, events(start, `{"type":"error"}`), hangUp, usage{}},
+		"a failed response":          {responsesPath, stream, events(`{"type":"response.failed","response":{"usage":null}}`), hangUp, usage{}},
+		"broken after only a role":   {chatPath, stream, events(delta(`"role":"assistant","content":""`)), io.ErrUnexpectedEOF, usage{}},
+		"broken in an event":         {chatPath, stream, "data: " + word, io.ErrUnexpectedEOF, usage{estimatedInput, 0, 1}},
+	} {
+		for reads, split := range map[string]func(io.Reader) io.Reader{"whole": iotest.DataErrReader, "bytewise": iotest.OneByteReader} {
+			t.Run(name+"/"+reads, func(t *testing.T) {
+				var answer io.Reader = strings.NewReader(c.answer)
+				if c.end != nil {
+					answer = io.MultiReader(answer, iotest.ErrReader(c.end))
+				}
+				call, body := answered(t, c.path, c.fields, split(answer), anyRoom, anyBudget)
+
+				got, err := io.ReadAll(body)
+				assert.Equal(t, c.end, err)
+				assert.Equal(t, c.answer, string(got))
+				used, _ := call.used()
+				assert.Equal(t, c.want, used)
+			})
+		}
+	}
+}
+
+func TestOnlyTheProxysOwnUsageChunkIsHidden(t *testing.T) {
+	withText := `{"choices":[{"text":"a"}],"usage":{"total_tokens":5}}`
+	answer := events(withText, `{"choices":[],"usage":null}`, `{"choices":[],"usage":{"total_tokens":9}}`, "[DONE]")
+	call, body := answered(t, completionsPath, `"stream":true`, iotest.OneByteReader(strings.NewReader(answer)), anyRoom, anyBudget)
+
+	got, err := io.ReadAll(body)
+	require.NoError(t, err)
+	assert.Equal(t, events(withText, `{"choices":[],"usage":null}`, "[DONE]"), string(got))
+	used, _ := call.Used()
+	assert.EqualValues(t, 9, used["tokens"])
+}
+
+func TestALongStreamTakesNoMoreMemory(t *testing.T) {
+	const count = 20_000
+	var held, reserved int64
+	room := func(bytes int64) bool { held += bytes; return true }
+	budget := func(units map[string]int64) *weirv1.CheckResponse { reserved += units["tokens"]; return nil }
+
+	_, body := answered(t, chatPath, `"stream":true`, strings.NewReader(strings.Repeat(events(delta(`"content":"a"`)), count)), room, budget)
+	_, err := io.Copy(io.Discard, body)
+	require.NoError(t, err)
+	assert.Less(t, held, int64(2*smallestBuffer))
+	assert.EqualValues(t, count/Block*Block, reserved)
+}
+
+func TestOnlyAShortWaitIsRetried(t *testing.T) {
+	for _, c := range []struct {
+		problem headers.Problem
+		advice  string
+	}{
+		{headers.Problem{Status: 429}, "false"},
+		{headers.Problem{Status: 429, RetryAfterSeconds: 60}, ""},
+		{headers.Problem{Status: 429, RetryAfterSeconds: 61}, "false"},
+		{headers.Problem{Status: 429, Unchecked: true}, ""},
+		{headers.Problem{Status: 402, RetryAfterSeconds: 5}, "false"},
+		{headers.Unavailable(""), ""},
+	} {
+		w := httptest.NewRecorder()
+		Refuse(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, chatPath, nil), c.problem)
+		assert.Equal(t, c.advice, w.Header().Get("X-Should-Retry"), c.problem)
+	}
+}
+
+func FuzzStream(f *testing.F) {
+	f.Add(events(delta(`"content":"a"`), `{"choices":[[]],"response":{"usage":{"input_tokens":9e30}},"type":1}`) + "data: {\"delta\":[")
+	f.Fuzz(func(t *testing.T, answer string) {
+		call, body := answered(t, messagesPath, `"stream":true`, strings.NewReader(answer), anyRoom, anyBudget)
+		got, err := io.ReadAll(body)
+		require.NoError(t, err)
+		assert.Equal(t, answer, string(got))
+		used, _ := call.Used()
+		for _, cost := range used {
+			assert.True(t, cost >= 0 && cost <= 1<<40, "a node would refuse %d", cost)
+		}
+	})
+}
+
+func BenchmarkChunk(b *testing.B) {
+	const chunk = `{"id":"chatcmpl-537","object":"chat.completion.chunk","created":1799404945,"model":"smol","system_fingerprint":"fp_ollama",` +
+		`"choices":[{"index":0,"delta":{"role":"assistant","content":" the"},"finish_reason":null}]}`
+	_, body := answered(b, chatPath, `"stream":true`, strings.NewReader(strings.Repeat(events(chunk), b.N)), anyRoom, anyBudget)
+	b.ResetTimer()
+	_, _ = io.Copy(io.Discard, body)
+}

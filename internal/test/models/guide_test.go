@@ -1,0 +1,73 @@
+package models
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/internal/test/testenv/modelserver"
+)
+
+func TestGuide(t *testing.T) {
+	t.Parallel()
+	followGuide(t, serve(t, &modelserver.Server{}))
+}
+
+// followGuide types the guide's commands, before a model server that has its model.
+func followGuide(t *testing.T, app string) {
+	t.Helper()
+	s := openShop(t, "eu")
+	address := testenv.Address(t)
+	page := guide.Read(t, "../../../docs/guides/language-model-budgets.md").Section(t, "Sell tokens")
+	files := page.Blocks(t, "yaml")
+
+	until := func(command, text string) string {
+		return fmt.Sprintf("for _ in {1..600}; do %s | grep -q %s && break; sleep 0.2; done;", command, text)
+	}
+	page = page.Replace(
+		"localhost:8000", address, ":8000", address, "http://localhost:11434", app,
+		"policies.yaml", file(t, files[0]), "prices.yaml", file(t, files[1]),
+		"sleep 1;", until("weir explain --api-key key-of-ben 'route=POST /v1/messages' --server "+s.nodes[0].URL+" 2>&1", "1000.of"),
+		"sleep 5;", until("weir usage export 2>&1", "ben"),
+	)
+
+	env := append(s.Command(t.Context()).Env, "PATH="+filepath.Dir(s.Binary)+":"+os.Getenv("PATH"))
+	start := exec.CommandContext(t.Context(), "bash", "-c", "exec "+page.Blocks(t, "sh")[0])
+	start.Env = append([]string{"WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_CHECK_TIMEOUT=30s", "WEIR_NODE=" + s.nodes[0].URL}, env...)
+	proxy := testenv.StartProcess(t, start, address)
+	page.Run(t, env...)
+	assert.NotContains(t, proxy.Output(t), "WARN", "the policies need not have every unit")
+}
+
+func TestMistakenFlags(t *testing.T) {
+	t.Parallel()
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	start := []string{"proxy", "--listen", testenv.Address(t), "--admin-listen", testenv.Address(t), "--app", "http://" + testenv.Address(t), "--node", "http://" + testenv.Address(t)}
+
+	const on = "--meter-tokens "
+	for flags, want := range map[string]string{
+		"--models=smol":                       "--models needs --meter-tokens",
+		"--app-key=secret":                    "--app-key needs --meter-tokens",
+		on + "--prices=" + file(t, "smol: 1"): "--prices: ",
+		on + "--prices=f --models=smol":       "--models cannot be combined with --prices",
+		on + "--models=smol,":                 "--models has an empty name",
+		on + "--estimate=tokens=1":            "--estimate cannot be combined",
+		on + "--attribute=model=smol":         "sets the attribute model",
+		on + "--free-routes=tags":             `--free-routes: "tags" is no route`,
+		on + "--free-routes=/v1/*":            "--free-routes covers POST /v1/chat/completions",
+		on + "--skip-check=*":                 "--skip-check covers POST",
+	} {
+		_, err := harness.Output(exec.CommandContext(t.Context(), weir, append(start, strings.Fields(flags)...)...))
+		require.Error(t, err, flags)
+		assert.ErrorContains(t, err, want)
+	}
+}
