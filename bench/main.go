@@ -22,7 +22,7 @@ import (
 var commands = map[string]lab.Command{
 	// Benchmarks and failure tests that start their own clusters.
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds,
-	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess, "proxy": proxyCosts, "app-servers": soakAppServers,
+	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess, "proxy": proxyCosts, "tokens": tokenCosts, "app-servers": soakAppServers,
 	"outages": playOutages, "flood": playFloods, "includes": compareIncludes, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
 	"proxy-loads": playProxyLoads, "busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "zone-shift": playZoneShift, "new-region": playNewRegion,
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale, "quota-period-start": quotas.PeriodStart,
