@@ -29,7 +29,7 @@ var commands = map[string]lab.Command{
 	// A replay of recorded traffic, which needs no servers.
 	"stops": replayStops,
 	// Comparisons of servers that a script has started.
-	"speed": speed, "speed-regions": regionCosts, "envoy": throughEnvoy, "round-trip": roundTrips,
+	"speed": speed, "speed-regions": regionCosts, "envoy": throughEnvoy, "fronts": compareFronts, "round-trip": roundTrips,
 	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,
 	// Tools for scripts.
 	"serve": shell.Serve, "do": shell.Do, "play": driver.Play, "charge": driver.Charge, "summary": driver.Summary,

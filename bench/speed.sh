@@ -5,8 +5,9 @@
 # RUNS=5 is how often three limits are measured, for a median and a range.
 # "speed.sh regions" measures three ratelimits and three regions instead. Each run takes about 100 s, or 170 s with RELEASE.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
+# "speed.sh app" measures Envoy with ratelimit, weir proxy, and a node with --app before an app, in two minutes. FOR=3s is one turn.
 # RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
-[[ $# = 0 || $* = regions || ($* = envoy && -z ${RELEASE:-}${RUNS:-}) ]] || { echo "usage: [RELEASE=COMMIT] [RUNS=5] $0 [regions], or $0 envoy" >&2; exit 2; }
+[[ $# = 0 || $* = regions || ($* = app && -z ${RELEASE:-}) || ($* = envoy && -z ${RELEASE:-}${RUNS:-}) ]] || { echo "usage: [RELEASE=COMMIT] [RUNS=5] $0 [regions], $0 app, or $0 envoy" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-10s}
 . chaos/processes.sh
@@ -37,6 +38,15 @@ fi
 
 redis=$(lab redis redis)
 start_ratelimit ratelimit "$redis"
+if [ "${1:-}" = app ]; then
+	need_postgres
+	. scripts/interop/programs.sh
+	use envoy
+	machine
+	experiment fronts -ratelimit "${grpc[ratelimit]}" -ratelimit-pid "$(lab pid ratelimit)" -redis-pid "$(lab pid redis)"
+	exit
+fi
+
 start_node node "$redis" --policies "$logs/policies.yaml"
 start_node quota "$redis" --policies "$logs/quota.yaml"
 start_release "$redis"

@@ -129,17 +129,23 @@ func (p *planComparison) verifyBills(c *lab.Cluster, rows []*meteredServer) {
 }
 
 func (p *planComparison) startCluster(t *lab.Trial, weir string) *lab.Cluster {
-	layout := lab.Regions(p.regions)
+	return startPlanCluster(t, weir, p.regions, p.customers)
+}
+
+// startPlanCluster starts one node in each region, and gives them the plan and its customers.
+func startPlanCluster(t *lab.Trial, weir string, regions, customers int, env ...string) *lab.Cluster {
+	layout := lab.Regions(regions)
 	layout.Nodes = 1
 	layout.Policies = planPolicies
-	if p.regions == 1 {
+	layout.Env = env
+	if regions == 1 {
 		layout.RoundTrips = nil
 	}
 	c := lab.Start(t, weir, managed(layout))
 
 	var sheet strings.Builder
 	sheet.WriteString("id,plan,apiKey\n")
-	for customer := range planCustomer(p.customers) {
+	for customer := range planCustomer(customers) {
 		fmt.Fprintf(&sheet, "%s,pro,%s\n", customer.id(), customer.apiKey())
 	}
 	command := c.Command(t.Ctx, "customer", "import", "-")
