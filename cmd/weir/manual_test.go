@@ -43,14 +43,19 @@ func TestManual(t *testing.T) {
 		require.Contains(t, inCheckout(t, makeTest, "MAKEFLAGS=n"), "scripts/test.sh")
 		_, recipe, found := strings.Cut(inCheckout(t, makeDev, "MAKEFLAGS=n --no-print-directory"), "./bin/")
 		require.True(t, found)
-		dev := startDevProcess(t, bin, recipe)
-		page := dev.localise(t, guide.Read(t, "../../README.md"))
-		// A reader types more slowly than a key travels to the nodes.
-		const known = "for _ in {1..300}; do WEIR_SERVER=http://NODE weir explain apiKey=sk_123 | grep -q hobby && break; sleep 0.1; done; "
+		require.Equal(t, "weir dev --traffic", strings.TrimSpace(recipe))
+
 		app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		defer app.Close()
-		page = dev.startProxy(t, page, "Example", app.Listener.Addr().String())
-		page.Replace("$ curl", "$ "+strings.Replace(known, "NODE", dev.address(1), 1)+"curl").Run(t, dev.env...)
+		site := testenv.Address(t)
+		page := guide.Read(t, "../../README.md").Replace("localhost:8000", site, "http://localhost:3000", app.URL)
+		_, start, _ := strings.Cut(page.Section(t, "Example").Blocks(t, "sh")[0], "go run ./cmd/")
+		dev := startDevProcess(t, bin, "env WEIR_TRAFFIC=true WEIR_APP_LISTEN="+site+" WEIR_ADMIN_LISTEN=127.0.0.1:0 WEIR_APP_SHUTDOWN_DELAY=0s "+start)
+
+		// A reader types more slowly than a key travels to the nodes.
+		known := "for _ in {1..300}; do WEIR_SERVER=http://" + dev.address(1) + " weir explain apiKey=sk_123 | grep -q hobby && break; sleep 0.1; done; "
+		const asCustomer = "curl -s -o /dev/null -w '%header"
+		dev.localise(t, page).Replace("$ "+asCustomer, "$ "+known+asCustomer).Run(t, dev.env...)
 		inCheckout(t, "weir policy diff -f "+dev.policyFile, dev.env...)
 	})
 
