@@ -23,9 +23,9 @@ type connection struct {
 	reader *bufio.Reader
 }
 
-func dialApp(tb testing.TB, app string, from net.IP) (connection, error) {
+func dialApp(tb testing.TB, app string, from net.Addr) (connection, error) {
 	tb.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}
+	dialer := net.Dialer{LocalAddr: from}
 	conn, err := dialer.DialContext(tb.Context(), "tcp", app)
 	if err != nil {
 		return connection{}, err
@@ -44,7 +44,7 @@ func openConnections(tb testing.TB, app string, count, addresses int) []connecti
 	for i := range connections {
 		opening.Go(func() error {
 			n := i % addresses
-			c, err := dialApp(tb, app, net.IPv4(127, 1, byte(n/250), byte(1+n%250)))
+			c, err := dialApp(tb, app, &net.TCPAddr{IP: net.IPv4(127, 1, byte(n/250), byte(1+n%250))})
 			if err != nil {
 				return err
 			}
@@ -56,13 +56,14 @@ func openConnections(tb testing.TB, app string, count, addresses int) []connecti
 	return connections
 }
 
-// unusedConnections returns connections that have caused no check yet.
+// unusedConnections returns connections that have caused no check yet. They bind no address: once
+// 14,000 bound ports are in TIME_WAIT, Linux takes milliseconds to find each further one.
 func unusedConnections(tb testing.TB, app string, count int) []connection {
 	tb.Helper()
 	connections := make([]connection, count)
 	for i := range connections {
 		var err error
-		connections[i], err = dialApp(tb, app, net.IPv4(127, 0, 0, 1))
+		connections[i], err = dialApp(tb, app, nil)
 		require.NoError(tb, err)
 	}
 	return connections
@@ -71,6 +72,7 @@ func unusedConnections(tb testing.TB, app string, count int) []connection {
 type reply struct {
 	// served says that the request reached the handler, and decided that a node answered its check.
 	served, decided bool
+	status          int
 	took            time.Duration
 	err             error
 }
@@ -86,7 +88,10 @@ func (c connection) get(path, key string) reply {
 		return reply{err: err}
 	}
 	err = res.Body.Close() // reads the body
-	return reply{served: res.StatusCode == http.StatusOK, decided: res.Header.Get("RateLimit") != "", took: time.Since(began), err: err}
+	return reply{
+		served: res.StatusCode == http.StatusOK, decided: res.Header.Get("RateLimit") != "",
+		status: res.StatusCode, took: time.Since(began), err: err,
+	}
 }
 
 // load is what each connection sends: one request, and further ones until its duration is over.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -38,9 +37,10 @@ policies:
 func TestInteropManyRequestsEndTogether(t *testing.T) {
 	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, crowdPolicies)[0]
 
+	// A crowd connects before it sends, so the servers must leave idle connections open.
 	for name, start := range map[string]middlewareApp{
-		"ASGI":    gatedPythonApp("uvicorn gated_app:asgi --lifespan off --no-access-log --port $PORT"),
-		"WSGI":    gatedPythonApp("gunicorn gated_app:wsgi -k gevent --worker-connections 5000 --bind 127.0.0.1:$PORT"),
+		"ASGI":    gatedPythonApp("uvicorn gated_app:asgi --lifespan off --no-access-log --timeout-keep-alive 600 --port $PORT"),
+		"WSGI":    gatedPythonApp("gunicorn gated_app:wsgi -k gevent --worker-connections 5000 --keep-alive 600 --bind 127.0.0.1:$PORT"),
 		"Express": nodeJSApp("gated.mjs"),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,22 +108,28 @@ type gathering struct {
 	app     string
 	node    *harness.Server
 	check   map[string]string
-	replies []reply
-	replied sync.WaitGroup
+	replies chan reply
 }
 
 func gather(t *testing.T, app string, node *harness.Server, path string) *gathering {
 	t.Helper()
 	key := rand.Text()
-	g := &gathering{app: app, node: node, replies: make([]reply, crowd)}
+	g := &gathering{app: app, node: node, replies: make(chan reply, crowd)}
 	g.check = map[string]string{"route": "GET " + path, "apiKey": headers.HashAPIKey(key)}
 
-	for i, c := range unusedConnections(t, app, crowd) {
-		g.replied.Go(func() { g.replies[i] = c.get(path, key) })
+	for _, c := range unusedConnections(t, app, crowd) {
+		go func() { g.replies <- c.get(path, key) }()
 	}
-	require.Eventually(t, func() bool {
-		return strings.HasPrefix(curl(t, app+"/waiting/"+strconv.Itoa(crowd)), "200")
-	}, time.Minute, 200*time.Millisecond)
+
+	// A request that hangs ends with the deadline of its connection.
+	for !strings.HasPrefix(curl(t, app+"/waiting/"+strconv.Itoa(crowd)), "200") {
+		select {
+		case r := <-g.replies:
+			t.Fatalf("%d requests ended before all had reached their handlers; the first has status %d, error %v, after %s",
+				1+len(g.replies), r.status, r.err, r.took)
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
 	return g
 }
 
@@ -131,13 +137,14 @@ func gather(t *testing.T, app string, node *harness.Server, path string) *gather
 func (g *gathering) end(t *testing.T) tally {
 	t.Helper()
 	curl(t, g.app+"/open")
-	g.replied.Wait()
 
-	for _, r := range g.replies {
-		require.NoError(t, r.err)
-		require.True(t, r.decided)
+	replies := make([]reply, crowd)
+	for i := range replies {
+		replies[i] = <-g.replies
+		require.NoError(t, replies[i].err)
+		require.True(t, replies[i].decided, "status %d", replies[i].status)
 	}
-	return tallyOf(g.replies, 0)
+	return tallyOf(replies, 0)
 }
 
 // awaitUse waits until the customer has used so much of each policy.
