@@ -3,7 +3,6 @@
 package clients_test
 
 import (
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -13,8 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
@@ -24,11 +21,9 @@ import (
 func TestInteropBehavioursThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
-	b := startBackend(t)
 	// The proxy's estimate has no unit, so the quota needs another way to ignore useUp.
 	policies := strings.Replace(visitorPolicies, "unit: calls", "except: { sender: test }", 1)
-	b.node = startNodes(t, &harness.Cluster{Binary: weir}, 1, policies)[0]
-	b.limiter = weirv1connect.NewLimiterServiceClient(http.DefaultClient, b.node.URL)
+	b := startBackend(t, policies, "198.18.0.0")
 
 	goServer := frameworks[0]
 	bare := appSettings{work: b.workURL, port: strconv.Itoa(testenv.Port(t))}

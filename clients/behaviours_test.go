@@ -24,17 +24,20 @@ type behaviour struct {
 type exception string
 
 const (
-	addsDefaults exception = "The server can add `Content-Length`, or its default `Content-Type`, to a response that has none."
-	noLength     exception = "A response that holds a slot is sent as a stream, without `Content-Length`."
-	billsBroken  exception = "A stream that fails after its status is sent, but before its first byte, stays billed."
-	lateSlot     exception = "With the limiter inside the router, a response that declares its length can end [before its slot is free](design/clients.md#freeing-slots)."
-	hidesAddress exception = "`RateLimit` lists the limits by address only when they deny, because Next.js cannot combine the headers of `proxy.js` and a route."
+	addsDefaults    exception = "The server can add `Content-Length`, or its default `Content-Type`, to a response that has none."
+	noLength        exception = "A response that holds a slot is sent as a stream, without `Content-Length`."
+	billsBroken     exception = "A stream that fails after its status is sent, but before its first byte, stays billed."
+	billsUnfollowed exception = "Without a slot or `refund`, a stream that fails before its first byte stays billed."
+	missesHangUp    exception = "An error is not billed to a caller who has hung up, unless the app has learnt of that."
+	lateSlot        exception = "With the limiter inside the router, a response that declares its length can end [before its slot is free](design/clients.md#freeing-slots)."
+	hidesAddress    exception = "`RateLimit` lists the limits by address only when they deny, because Next.js cannot combine the headers of `proxy.js` and a route."
 )
 
 var behaviours = []behaviour{
 	{"Billed once", "A served request is charged once to each policy. A denied one reaches no handler, and is not billed.", testBilledOnce, nil},
 	{"Same response", "The status, the body and the app's own headers are the same as without Weir.", testSameResponse, []exception{addsDefaults, noLength}},
-	{"Refunds", "`refund` gets the status that the caller gets, also for errors that the framework renders.", testRefunds, []exception{billsBroken}},
+	{"Billed by status", "Quotas follow their `bill`, also for a settled cost, and bill no replay. Rate limits stay charged.", func(t *testing.T, s *site) { testStatuses(t, s.plain) }, []exception{billsUnfollowed, missesHangUp}},
+	{"Refunds", "`refund` gets the status that the caller gets, also for errors that the framework renders, and replaces the default of `bill`.", testRefunds, []exception{billsBroken}},
 	{"Slots", "A slot is held while the handler or its stream works, and the end of the response waits for its release.", testSlots, []exception{lateSlot}},
 	{"Hang-up", "A caller who hangs up earns no refund. The slot is freed when the work stops.", testHangUp, nil},
 	{"Two stages", "A failed sign-in counts only toward the address. `RateLimit` lists the limits of both stages.", testStages, []exception{hidesAddress}},
@@ -42,18 +45,22 @@ var behaviours = []behaviour{
 
 func TestInteropBehaviours(t *testing.T) {
 	t.Parallel()
-	backend := startBackend(t)
+	backend := startBackend(t, visitorPolicies, "198.18.0.0")
+	// Its visitors have other addresses, because Next.js has the first node in its build.
+	plainBackend := startBackend(t, statusPolicies, "198.19.0.0")
 
 	// The apps take turns, because testSlots pauses their node.
 	for _, f := range frameworks {
 		t.Run(f.name, func(t *testing.T) {
-			s := startSite(t, backend, f)
+			s := startSite(t, backend, plainBackend, f)
 			for _, b := range behaviours {
 				t.Run(b.name, func(t *testing.T) { b.test(t, s) })
 			}
 
-			s.assertNoLateChange(t)
-			assert.NotRegexp(t, "weir:|WARN ", logOf(t, s.process), "a right set-up gets no warning")
+			for _, app := range []*site{s, s.plain} {
+				app.assertNoLateChange(t)
+				assert.NotRegexp(t, "weir:|WARN ", logOf(t, app.process), "a right set-up gets no warning")
+			}
 		})
 	}
 }
@@ -67,6 +74,7 @@ type exchange struct {
 
 var (
 	plain       = exchange{"GET", "/plain", []step{finish}, 200}
+	replayed    = exchange{"GET", "/replayed", []step{finish}, 200}
 	moved       = exchange{"GET", "/moved", []step{finish}, 307}
 	missing     = exchange{"GET", "/missing", []step{finish}, 404}
 	unavailable = exchange{"GET", "/unavailable", []step{finish}, 503}
@@ -152,17 +160,22 @@ func testSameResponse(t *testing.T, s *site) {
 func testRefunds(t *testing.T, s *site) {
 	for name, c := range map[string]struct {
 		exchange
-		want charges
+		login bool
+		want  charges
 	}{
-		"login":               {plain, refunded},
-		"login with redirect": {moved, refunded},
-		"failed login":        {missing, billed},
-		"server error":        {unavailable, unbilled},
-		"crash":               {crash, unbilled},
+		"login":               {plain, true, refunded},
+		"login with redirect": {moved, true, refunded},
+		"failed login":        {missing, true, billed},
+		"error that it keeps": {unavailable, true, billed},
+		"server error":        {unavailable, false, unbilled},
+		"crash":               {crash, false, unbilled},
+		"replay":              {replayed, false, unbilled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := s.newVisitor(t)
-			v.header.Set("X-Login", "1")
+			if c.login {
+				v.header.Set("X-Login", "1")
+			}
 
 			assert.Equal(t, c.status, v.play(t, s.limited, c.exchange).status)
 			v.awaitCharges(t, c.want)

@@ -39,7 +39,7 @@ const (
 )
 
 // charges is what a visitor has used of each policy.
-type charges struct{ address, rate, bill, slot int64 }
+type charges struct{ address, rate, bill, sold, slot int64 }
 
 // backend is what all apps call: a node, and the server of their handlers' work.
 type backend struct {
@@ -51,9 +51,9 @@ type backend struct {
 	lastVisitor netip.Addr
 }
 
-func startBackend(t *testing.T) *backend {
+func startBackend(t *testing.T, policies, firstVisitor string) *backend {
 	t.Helper()
-	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, visitorPolicies)[0]
+	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, policies)[0]
 
 	work := http.NewServeMux()
 	server := httptest.NewServer(work)
@@ -64,7 +64,7 @@ func startBackend(t *testing.T) *backend {
 		limiter:     weirv1connect.NewLimiterServiceClient(http.DefaultClient, node.URL),
 		work:        work,
 		workURL:     server.URL,
-		lastVisitor: netip.MustParseAddr("198.18.0.0"),
+		lastVisitor: netip.MustParseAddr(firstVisitor),
 	}
 }
 
@@ -179,7 +179,7 @@ func (v *visitor) charges(t *testing.T) charges {
 	for _, d := range look.GetDecisions() {
 		used[d.GetPolicy()] = d.GetLimit() - d.GetRemaining()
 	}
-	return charges{address: used["address"], rate: used["rate"], bill: used["bill"], slot: used["slot"]}
+	return charges{address: used["address"], rate: used["rate"], bill: used["bill"], sold: used["sold"], slot: used["slot"]}
 }
 
 // awaitCharges waits for the visitor's final charges. A wrong refund could still follow, so

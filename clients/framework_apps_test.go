@@ -45,33 +45,33 @@ var frameworks = []framework{
 	{"Echo 4", "github.com/labstack/echo/v4", inFolder("go", "./apps echo"), []exception{billsBroken}},
 	{"Echo 5", "github.com/labstack/echo/v5", inFolder("go", "./apps echo5"), []exception{billsBroken}},
 
-	{"FastAPI", "fastapi", inFolder("python", uvicorn+"asgi_apps:fastapi"), nil},
-	{"Starlette", "starlette", inFolder("python", uvicorn+"asgi_apps:starlette"), nil},
-	{"Flask", "Flask", inFolder("python", gunicorn+"--threads 4 flask_app:app"), nil},
-	{"WSGI under gevent", "gevent", inFolder("python", "python -m gevent.monkey wsgi_app.py"), nil},
-	{"Django 5 under WSGI", "Django", inFolder("python", gunicorn+"--threads 4 'django_app:wsgi()'"), nil},
+	{"FastAPI", "fastapi", inFolder("python", uvicorn+"asgi_apps:fastapi"), []exception{missesHangUp}},
+	{"Starlette", "starlette", inFolder("python", uvicorn+"asgi_apps:starlette"), []exception{missesHangUp}},
+	{"Flask", "Flask", inFolder("python", gunicorn+"--threads 4 flask_app:app"), []exception{missesHangUp}},
+	{"WSGI under gevent", "gevent", inFolder("python", "python -m gevent.monkey wsgi_app.py"), []exception{missesHangUp}},
+	{"Django 5 under WSGI", "Django", inFolder("python", gunicorn+"--threads 4 'django_app:wsgi()'"), []exception{missesHangUp}},
 	{"Django 5 under ASGI", "Django", inFolder("python", uvicorn+"django_app:asgi"), nil},
-	{"Django 6 under WSGI", "django", inFolder("python", "../../"+newestPython+gunicorn+"--threads 4 'django_app:wsgi()'"), nil},
+	{"Django 6 under WSGI", "django", inFolder("python", "../../"+newestPython+gunicorn+"--threads 4 'django_app:wsgi()'"), []exception{missesHangUp}},
 	{"Django 6 under ASGI", "django", inFolder("python", "../../"+newestPython+uvicorn+"django_app:asgi"), nil},
-	{"Django REST framework", "djangorestframework", inFolder("python", gunicorn+"--threads 4 'django_app:rest()'"), nil},
+	{"Django REST framework", "djangorestframework", inFolder("python", gunicorn+"--threads 4 'django_app:rest()'"), []exception{missesHangUp}},
 
 	{"Express", "express", inFolder("node", "node express.mjs"), nil},
 	{"Fastify", "fastify", inFolder("node", "node fastify.mjs"), nil},
 	{"NestJS", "@nestjs/core", inFolder("node", "node nest.mjs"), nil},
-	{"Hono", "hono", inFolder("node", "node hono.mjs"), []exception{addsDefaults}},
-	{"Next.js", "next", prepareNext, []exception{hidesAddress}},
-	{"Cloudflare Workers", "workerd", prepareWorker, []exception{noLength}},
+	{"Hono", "hono", inFolder("node", "node hono.mjs"), []exception{addsDefaults, billsUnfollowed}},
+	{"Next.js", "next", prepareNext, []exception{hidesAddress, billsUnfollowed}},
+	{"Cloudflare Workers", "workerd", prepareWorker, []exception{noLength, billsUnfollowed, missesHangUp}},
 }
 
 func (f framework) has(e exception) bool { return slices.Contains(f.exceptions, e) }
 
 // appSettings are those of frameworks/README.md.
-type appSettings struct{ node, work, port string }
+type appSettings struct{ node, work, port, noRefund string }
 
 func (a appSettings) address() string { return "127.0.0.1:" + a.port }
 
 func (a appSettings) env() []string {
-	return []string{"WEIR=" + a.node, "WORK=" + a.work, "PORT=" + a.port, "NODE_ENV=production"}
+	return []string{"WEIR=" + a.node, "WORK=" + a.work, "PORT=" + a.port, "NO_REFUND=" + a.noRefund, "NODE_ENV=production"}
 }
 
 func inFolder(folder, command string) preparation {
@@ -94,19 +94,21 @@ func prepareNext(t *testing.T, b *backend) func(appSettings) *exec.Cmd {
 
 func prepareWorker(t *testing.T, _ *backend) func(appSettings) *exec.Cmd {
 	return func(a appSettings) *exec.Cmd {
-		env := fmt.Sprintf("{ WEIR: %q, WORK: %q }", a.node, a.work)
+		env := fmt.Sprintf("{ WEIR: %q, WORK: %q, NO_REFUND: %q }", a.node, a.work, a.noRefund)
 		return workerd(t, a.address(), guide.Read(t, "frameworks/node/worker.mjs"), map[string]guide.Page{
 			"shared.mjs": guide.Read(t, "frameworks/node/shared.mjs").Replace("process.env", env),
 		})
 	}
 }
 
-// site is a framework's app in two processes: one with Weir, and one without.
+// site is a framework's app, with Weir and without.
 type site struct {
 	framework
 	*backend
 	// limited and bare are the addresses of the processes.
 	limited, bare string
+	// plain is the app without a refund function, on the node of statusPolicies.
+	plain *site
 	// process is the one with Weir.
 	process *harness.Process
 	settled []settlement
@@ -114,18 +116,24 @@ type site struct {
 	unstaged bool
 }
 
-func startSite(t *testing.T, b *backend, f framework) *site {
+func startSite(t *testing.T, b, plainBackend *backend, f framework) *site {
 	t.Helper()
 	command := f.prepare(t, b)
 	limited := appSettings{node: b.node.URL, work: b.workURL, port: strconv.Itoa(testenv.Port(t))}
 	bare := appSettings{work: b.workURL, port: strconv.Itoa(testenv.Port(t))}
+	plain := appSettings{node: plainBackend.node.URL, work: plainBackend.workURL, port: strconv.Itoa(testenv.Port(t)), noRefund: "1"}
 
 	limitedProcess := startApp(t, "limited", command(limited))
 	bareProcess := startApp(t, "bare", command(bare))
+	plainProcess := startApp(t, "plain", command(plain))
 	require.NoError(t, limitedProcess.AwaitListener(t.Context(), limited.address()))
 	require.NoError(t, bareProcess.AwaitListener(t.Context(), bare.address()))
+	require.NoError(t, plainProcess.AwaitListener(t.Context(), plain.address()))
 
-	return &site{framework: f, backend: b, limited: limited.address(), bare: bare.address(), process: limitedProcess}
+	return &site{
+		framework: f, backend: b, limited: limited.address(), bare: bare.address(), process: limitedProcess,
+		plain: &site{framework: f, backend: plainBackend, limited: plain.address(), process: plainProcess},
+	}
 }
 
 func startApp(t *testing.T, name string, cmd *exec.Cmd) *harness.Process {

@@ -26,6 +26,9 @@ func answerInEcho5(c *echo.Context) error {
 	case "plain":
 		c.Response().Header()["Set-Cookie"] = cookies
 		return c.String(http.StatusOK, "done")
+	case "replayed":
+		c.Response().Header().Set(replayHeader, "true")
+		return c.String(http.StatusOK, "done")
 	case "empty":
 		return c.NoContent(http.StatusNoContent)
 	case "moved":

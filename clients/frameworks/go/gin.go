@@ -37,6 +37,9 @@ func answerInGin(c *gin.Context) {
 	case "plain":
 		c.Writer.Header()["Set-Cookie"] = cookies
 		c.String(http.StatusOK, "done")
+	case "replayed":
+		c.Header(replayHeader, "true")
+		c.String(http.StatusOK, "done")
 	case "empty":
 		c.Status(http.StatusNoContent)
 	case "moved":

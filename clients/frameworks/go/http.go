@@ -32,6 +32,9 @@ func answer(w http.ResponseWriter, r *http.Request) {
 	case "/plain":
 		w.Header()["Set-Cookie"] = cookies
 		_, _ = io.WriteString(w, "done")
+	case "/replayed":
+		w.Header().Set(replayHeader, "true")
+		_, _ = io.WriteString(w, "done")
 	case "/empty":
 		w.WriteHeader(http.StatusNoContent)
 	case "/moved":

@@ -23,6 +23,11 @@ func serve(framework string) error {
 		return fmt.Errorf("no app is named %q; use http, chi, gin, echo or echo5", framework)
 	}
 
-	server := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: newApp(newStages(os.Getenv("WEIR"))), ReadHeaderTimeout: time.Minute}
+	s, err := newStages(os.Getenv("WEIR"))
+	if err != nil {
+		return err
+	}
+
+	server := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: newApp(s), ReadHeaderTimeout: time.Minute}
 	return server.ListenAndServe()
 }

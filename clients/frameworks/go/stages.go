@@ -2,35 +2,48 @@ package main
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/netip"
+	"os"
+	"time"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/middleware"
 )
 
+const timeout = 30 * time.Second
+
 // stages is the middleware of an app, the outermost first.
 type stages []func(http.Handler) http.Handler
 
-func newStages(url string) stages {
+func newStages(url string) (stages, error) {
 	if url == "" {
-		return nil
+		return stages{}, nil
 	}
 
-	node := patientNode{weirv1connect.NewLimiterServiceClient(http.DefaultClient, url)}
+	node, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{url}, HTTPClient: &http.Client{Transport: patient{}}})
+	if err != nil {
+		return nil, err
+	}
+
 	proxies := headers.Proxies{netip.MustParsePrefix("127.0.0.1/32")}
-	byAddress := middleware.New(middleware.Config{Node: node, Proxies: proxies, Stage: middleware.StageAddress})
-	byPlan := middleware.New(middleware.Config{
-		Node:       node,
-		Proxies:    proxies,
-		Attributes: func(r *http.Request) map[string]string { return map[string]string{"user": userOf(r)} },
-		Cost:       func(*http.Request) middleware.Cost { return middleware.Cost{Units: map[string]int64{"calls": 1}} },
-		Refund:     refund,
-	})
-	return stages{byAddress.HTTP, authenticate, byPlan.HTTP}
+	byAddress := middleware.New(middleware.Config{Node: node, CheckTimeout: timeout, Proxies: proxies, Stage: middleware.StageAddress})
+	plan := middleware.Config{
+		Node:         node,
+		CheckTimeout: timeout,
+		Corrections:  true,
+		Proxies:      proxies,
+		Attributes:   func(r *http.Request) map[string]string { return map[string]string{"user": userOf(r)} },
+		Cost:         func(*http.Request) middleware.Cost { return costOf(1) },
+	}
+	if os.Getenv("NO_REFUND") == "" {
+		plan.Refund = refund
+	}
+	return stages{byAddress.HTTP, authenticate, middleware.New(plan).HTTP}, nil
+}
+
+func costOf(calls int64) middleware.Cost {
+	return middleware.Cost{Units: map[string]int64{"calls": calls}}
 }
 
 func userOf(r *http.Request) string { return r.Header.Get("X-User") }
@@ -46,29 +59,25 @@ func authenticate(next http.Handler) http.Handler {
 }
 
 func refund(r *http.Request, status int) middleware.Portion {
+	login := r.Header.Get("X-Login") != ""
 	switch {
+	case login && status < http.StatusBadRequest:
+		return middleware.RefundAll
+	case login:
+		return middleware.RefundNothing
 	case status == http.StatusServiceUnavailable:
 		return middleware.RefundQuotas
 	case status >= http.StatusInternalServerError:
 		return middleware.RefundUnits
-	case status < http.StatusBadRequest && r.Header.Get("X-Login") != "":
-		return middleware.RefundAll
 	}
 	return middleware.RefundNothing
 }
 
-// patientNode lifts the middleware's timeout of 400 ms, which a busy machine can exceed.
-type patientNode struct {
-	weirv1connect.LimiterServiceClient
-}
+// patient lifts the node's deadline of 400 ms, which a busy machine can exceed.
+type patient struct{}
 
-func (n patientNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	return n.LimiterServiceClient.Check(context.WithoutCancel(ctx), r)
-}
-
-func (n patientNode) Release(ctx context.Context, r *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
-	if errors.Is(ctx.Err(), context.Canceled) { // a hang-up must not cancel the release
-		return nil, ctx.Err()
-	}
-	return n.LimiterServiceClient.Release(context.WithoutCancel(ctx), r)
+func (patient) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(context.WithoutCancel(r.Context()))
+	r.Header.Del("Connect-Timeout-Ms")
+	return http.DefaultTransport.RoundTrip(r)
 }

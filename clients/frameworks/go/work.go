@@ -6,7 +6,12 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strconv"
+
+	"github.com/weirhq/weir/middleware"
 )
+
+const replayHeader = "Idempotent-Replayed"
 
 var cookies = []string{"a=1", "b=2"}
 
@@ -14,6 +19,12 @@ var cookies = []string{"a=1", "b=2"}
 //
 //nolint:gosec // the test names its own server
 func work(r *http.Request) ([]byte, error) {
+	if calls, _ := strconv.ParseInt(r.Header.Get("X-Calls"), 10, 64); calls > 0 {
+		if err := middleware.Settle(r.Context(), costOf(calls)); err != nil {
+			return nil, err
+		}
+	}
+
 	step, err := http.NewRequestWithContext(context.WithoutCancel(r.Context()), http.MethodGet, os.Getenv("WORK")+"/"+userOf(r), http.NoBody)
 	if err != nil {
 		return nil, err

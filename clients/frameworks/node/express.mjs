@@ -1,12 +1,13 @@
 import { pipeline } from "node:stream";
 import express from "express";
-import { address, authenticate, cookies, limit, plan, port, stream, work } from "./shared.mjs";
+import { address, authenticate, cookies, limit, plan, port, replay, stream, work } from "./shared.mjs";
 
 const app = express();
 app.use(limit(address), authenticate, limit(plan));
 app.use((request, response, next) => work(request).then(() => next()));
 
 app.get("/plain", (_, response) => response.set("Set-Cookie", cookies).send("done"));
+app.get("/replayed", (_, response) => response.writeHead(200, replay).end("done"));
 app.get("/empty", (_, response) => response.sendStatus(204));
 app.get("/moved", (_, response) => response.redirect(307, "/plain"));
 app.get("/missing", (request, response, next) => next(Object.assign(new Error("missing"), { status: 404 })));

@@ -1,5 +1,5 @@
 import fastify from "fastify";
-import { address, cookies, limit, plan, port, stream, userOf, work } from "./shared.mjs";
+import { address, cookies, limit, plan, port, replay, stream, userOf, work } from "./shared.mjs";
 
 const asHook = (middleware) => (request, reply, done) => middleware(request, reply.raw, done);
 
@@ -10,6 +10,7 @@ app.addHook("onRequest", asHook(limit(plan)));
 
 const routes = {
   plain: (_, reply) => reply.header("Set-Cookie", cookies).send("done"),
+  replayed: (_, reply) => reply.headers(replay).send("done"),
   empty: (_, reply) => reply.code(204).send(),
   moved: (_, reply) => reply.redirect("/plain", 307),
   missing: () => Promise.reject(Object.assign(new Error("missing"), { statusCode: 404 })),

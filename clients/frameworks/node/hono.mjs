@@ -1,12 +1,13 @@
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
 import { HTTPException } from "hono/http-exception";
-import { cookies, port, stream, withStages, work } from "./shared.mjs";
+import { cookies, port, replay, stream, withStages, work } from "./shared.mjs";
 
 const app = new Hono();
 app.use((c, next) => work(c.req.raw).then(next));
 
 app.get("/plain", (c) => c.text("done", 200, { "Set-Cookie": cookies }));
+app.get("/replayed", (c) => c.text("done", 200, replay));
 app.get("/empty", (c) => c.body(null, 204));
 app.get("/moved", (c) => c.redirect("/plain", 307));
 app.get("/missing", () => Promise.reject(new HTTPException(404, { message: "missing" })));

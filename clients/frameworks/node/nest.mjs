@@ -1,10 +1,11 @@
 import { pipeline } from "node:stream";
 import { Bind, Controller, Get, Module, NotFoundException, Req, Res, ServiceUnavailableException } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
-import { address, authenticate, cookies, limit, plan, port, stream, work } from "./shared.mjs";
+import { address, authenticate, cookies, limit, plan, port, replay, stream, work } from "./shared.mjs";
 
 const routes = {
   plain: (_, response) => response.set("Set-Cookie", cookies).send("done"),
+  replayed: (_, response) => response.set(replay).send("done"),
   empty: (_, response) => response.sendStatus(204),
   moved: (_, response) => response.redirect(307, "/plain"),
   missing: () => Promise.reject(new NotFoundException()),

@@ -1,26 +1,30 @@
 // What the apps have in common. ../README.md says what they do.
 
-import { rateLimit, Weir, withRateLimit } from "@weirhq/client";
+import { rateLimit, resultOf, Weir, withRateLimit } from "@weirhq/client";
 
-const { WEIR, WORK, PORT } = process.env;
+const { WEIR, WORK, PORT, NO_REFUND } = process.env;
 const weir = WEIR && new Weir(WEIR, { timeoutMs: 30_000 });
 const trustedProxies = ["127.0.0.1"];
 
 export const port = Number(PORT);
 export const cookies = ["a=1", "b=2"];
+export const replay = { "Idempotent-Replayed": "true" };
 
 const header = ({ headers }, name) => (headers.get ? headers.get(name) : headers[name]);
 export const userOf = (request) => header(request, "x-user");
+
+function refund(request, status) {
+  if (header(request, "x-login")) return status < 400 ? "all" : undefined;
+  if (status >= 500) return status === 503 ? "quotas" : "units";
+  return undefined;
+}
 
 export const address = { trustedProxies, stage: "address" };
 export const plan = {
   trustedProxies,
   attributes: (request) => ({ user: userOf(request) }),
   costs: () => ({ calls: 1 }),
-  refund(request, status) {
-    if (status >= 500) return status === 503 ? "quotas" : "units";
-    return status < 400 && header(request, "x-login") ? "all" : undefined;
-  },
+  refund: NO_REFUND ? undefined : refund,
 };
 
 export const limit = (options) => (weir ? rateLimit(weir, options) : (request, response, next) => next());
@@ -37,6 +41,9 @@ export function withStages(handler, peer) {
 }
 
 export async function work(request) {
+  const calls = Number(header(request, "x-calls"));
+  if (calls) await weir.settle(resultOf(request), { costs: { calls } });
+
   const response = await fetch(`${WORK}/${userOf(request)}`);
   if (!response.ok) throw new Error("the work failed");
   return new Uint8Array(await response.arrayBuffer());
@@ -55,6 +62,7 @@ export function stream(request) {
 /** The handlers of runtimes that have only the Fetch API. */
 export const fetchRoutes = {
   plain: () => new Response("done", { headers: cookies.map((cookie) => ["Set-Cookie", cookie]) }),
+  replayed: () => new Response("done", { headers: replay }),
   empty: () => new Response(null, { status: 204 }),
   moved: () => new Response(null, { status: 307, headers: { Location: "/plain" } }),
   missing: () => new Response("missing", { status: 404 }),

@@ -1,6 +1,7 @@
 """FastAPI with the dependency, and Starlette with the ASGI middleware."""
 
-from typing import Annotated
+from collections.abc import Mapping
+from typing import Annotated, Any
 
 import weir
 from fastapi import Depends, FastAPI, Header
@@ -20,6 +21,7 @@ client = weir.AsyncClient(shared.NODE, timeout=shared.TIMEOUT) if shared.NODE el
 
 def answer(request: Request) -> Response:
     user = request.headers["X-User"]
+    shared.settle(request.scope, request.headers.get("X-Calls"))
     shared.work(user)
 
     match request.path_params["kind"]:
@@ -28,6 +30,8 @@ def answer(request: Request) -> Response:
             response.set_cookie("a", "1")
             response.set_cookie("b", "2")
             return response
+        case "replayed":
+            return PlainTextResponse("done", headers=shared.REPLAY)
         case "empty":
             return Response(status_code=204)
         case "moved":
@@ -46,13 +50,13 @@ async def by_user(x_user: Annotated[str | None, Header()] = None) -> weir.Attrib
     return {"user": x_user}
 
 
+def refund(scope: Mapping[str, Any], status: int) -> weir.Portion | None:
+    return shared.refund(status, login="X-Login" in Headers(raw=scope["headers"]))
+
+
 def fastapi() -> FastAPI:
     app = FastAPI()
-    limit = rate_limit(
-        by_user,
-        costs=lambda: shared.COSTS,
-        refund=lambda request, status: shared.refund(status, login="X-Login" in request.headers),
-    )
+    limit = rate_limit(by_user, costs=lambda: shared.COSTS, refund=refund if shared.REFUNDS else None)
     app.add_api_route("/{kind}", answer, methods=["GET", "HEAD"], dependencies=[Depends(limit)] if client else [])
 
     if client:
@@ -79,7 +83,7 @@ def starlette() -> Starlette:
             trusted_proxies=shared.PROXIES,
             attributes=lambda scope: {"user": Headers(scope=scope)["X-User"]},
             costs=lambda _: shared.COSTS,
-            refund=lambda scope, status: shared.refund(status, login="X-Login" in Headers(scope=scope)),
+            refund=refund if shared.REFUNDS else None,
         )
         app.add_middleware(authenticated)
         app.add_middleware(weir.ASGIMiddleware, client=client, stage="address", trusted_proxies=shared.PROXIES)

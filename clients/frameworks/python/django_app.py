@@ -24,6 +24,7 @@ async def astream(user: str) -> AsyncIterator[bytes]:
 
 def answer(request: HttpRequest, kind: str) -> HttpResponseBase:
     user = request.headers["X-User"]
+    shared.settle(request.META, request.headers.get("X-Calls"))
     shared.work(user)
 
     match kind:
@@ -32,6 +33,8 @@ def answer(request: HttpRequest, kind: str) -> HttpResponseBase:
             response.set_cookie("a", "1")
             response.set_cookie("b", "2")
             return response
+        case "replayed":
+            return HttpResponse("done", headers=shared.REPLAY)
         case "empty":
             return HttpResponse(status=204)
         case "moved":
@@ -47,6 +50,10 @@ def answer(request: HttpRequest, kind: str) -> HttpResponseBase:
 
 def authenticated(view: View) -> View:
     return lambda request: view(request) if "X-User" in request.headers else HttpResponse(status=401)
+
+
+def refund(request: HttpRequest, status: int) -> weir.Portion | None:
+    return shared.refund(status, login="X-Login" in request.headers)
 
 
 urlpatterns = [path("<kind>", answer)]
@@ -66,7 +73,7 @@ def configure(urls: str, *authentication: str) -> None:
         "TRUSTED_PROXIES": shared.PROXIES,
         "ATTRIBUTES": lambda request: {"user": request.headers["X-User"]},
         "COSTS": lambda _: shared.COSTS,
-        "REFUND": lambda request, status: shared.refund(status, login="X-Login" in request.headers),
+        "REFUND": refund if shared.REFUNDS else None,
     }
 
 

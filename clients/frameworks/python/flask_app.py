@@ -12,11 +12,14 @@ flask = Flask(__name__)
 @flask.get("/<kind>")
 def answer(kind: str) -> ResponseReturnValue:
     user = request.headers["X-User"]
+    shared.settle(request.environ, request.headers.get("X-Calls"))
     shared.work(user)
 
     match kind:
         case "plain":
             return "done", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")]
+        case "replayed":
+            return "done", shared.REPLAY
         case "empty":
             return "", 204
         case "moved":

@@ -11,6 +11,7 @@ import shared
 
 RESPONSES = {
     "plain": ("200 OK", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")], [b"done"]),
+    "replayed": ("200 OK", list(shared.REPLAY.items()), [b"done"]),
     "empty": ("204 No Content", [], []),
     "moved": ("307 Temporary Redirect", [("Location", "/plain")], [b""]),
     "missing": ("404 Not Found", [], [b"miss", b"ing"]),
@@ -21,6 +22,7 @@ RESPONSES = {
 def answer(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
     user = environ["HTTP_X_USER"]
     kind = environ["PATH_INFO"].removeprefix("/")
+    shared.settle(environ, environ.get("HTTP_X_CALLS"))
     shared.work(user)
 
     if kind in shared.STREAM_HEADERS:
@@ -30,6 +32,10 @@ def answer(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[
     status, headers, body = RESPONSES[kind]
     start_response(status, list(headers))
     return [] if environ["REQUEST_METHOD"] == "HEAD" else body
+
+
+def refund(environ: WSGIEnvironment, status: int) -> weir.Portion | None:
+    return shared.refund(status, login="HTTP_X_LOGIN" in environ)
 
 
 def limited(app: WSGIApplication) -> WSGIApplication:
@@ -43,7 +49,7 @@ def limited(app: WSGIApplication) -> WSGIApplication:
         trusted_proxies=shared.PROXIES,
         attributes=lambda environ: {"user": environ["HTTP_X_USER"]},
         costs=lambda _: shared.COSTS,
-        refund=lambda environ, status: shared.refund(status, login="HTTP_X_LOGIN" in environ),
+        refund=refund if shared.REFUNDS else None,
     )
 
     def authenticate(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:

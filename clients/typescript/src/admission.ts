@@ -36,8 +36,19 @@ export interface MiddlewareOptions<R> {
   refund?: (request: R, status: number) => Portion | undefined | Promise<Portion | undefined>;
 }
 
-/** How long the end of a response waits for the release of its slots. */
+/** How long the end of a response waits for the release of its slots, or for its report. */
 export const RELEASE_WAIT_MS = 50;
+
+const REPLAY_HEADER = /^(x-)?idempoten(t|cy)-replay(ed)?$/;
+
+/** The head of a response. */
+export interface Head {
+  status: number;
+  /** With names in lower case. */
+  headers: Iterable<[string, unknown]>;
+  /** Whether the caller had left before the status was sent. */
+  unheard: boolean;
+}
 
 export interface Admission {
   headers: Record<string, string>;
@@ -45,11 +56,18 @@ export interface Admission {
   release: (() => Promise<void>) | undefined;
   /** Present with the option `refund`. Call it once, with the response's status. It reports its errors. */
   refund: ((status: number) => Promise<void>) | undefined;
+  /** Present if the check charged a quota. Call it once, after `refund`. It returns undefined if every quota bills the response. */
+  report: ((head: Head) => Promise<void> | undefined) | undefined;
 }
 
 /** Returns the headers to remove, because the application may take an address from them that was not counted. */
 export function forgedAddresses(request: Pick<HttpRequest, "names">, { trustedProxies }: MiddlewareOptions<never>): string[] {
   return trustedProxies?.length ? lookAlikes(request, "x-forwarded-for") : [];
+}
+
+/** An application's own mock of a result may have no charge. */
+function chargedQuota({ charge }: Partial<Result>): boolean {
+  return charge?.response?.checkedAtMs !== undefined;
 }
 
 export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>, mount = new Mount()) {
@@ -75,6 +93,23 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
     }
   }
 
+  function report(result: Result, head: Head): Promise<void> | undefined {
+    const status = head.status >= 300 && !head.unheard ? head.status : undefined;
+    const replayed = [...head.headers].some(([name, value]) => REPLAY_HEADER.test(name) && String(value).trim().toLowerCase() === "true");
+    if (!status && !replayed) return undefined;
+
+    return weir.sendAnswer(result, { status, replayed, billErrors: Boolean(options.refund) });
+  }
+
+  function admission(request: R, result: Result): Admission {
+    return {
+      headers: result.headers,
+      release: weir.keep(result),
+      refund: options.refund && ((status) => refund(request, result, status)),
+      report: chargedQuota(result) ? (head) => report(result, head) : undefined,
+    };
+  }
+
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
       const known = asText((options.attributes && (await options.attributes(request))) ?? {});
@@ -89,7 +124,7 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
       const leavesSlots = stage === "address" && isProxyRequest(request);
       const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true, ...(leavesSlots && { [NO_HOLDER]: true }) });
       mount.record(request, { weir, attributes, result });
-      return refusalOf(result) ?? { headers: result.headers, release: weir.keep(result), refund: options.refund && ((status) => refund(request, result, status)) };
+      return refusalOf(result) ?? admission(request, result);
     } catch (error) {
       if (error instanceof CrowdedOutError) return crowdedOut();
       if (!(error instanceof InvalidRequestError)) throw error;

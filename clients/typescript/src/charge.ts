@@ -43,11 +43,20 @@ export interface Charge {
   corrected?: boolean;
   /** The JSON of a correction that stayed queued when its caller got UnavailableError. */
   unconfirmed?: string;
+  /** The true costs, if the correction was a settlement. */
+  settled?: Cost | undefined;
   look?: boolean;
 }
 
+/** What a node needs to decide whether a response is billed. Without a status, the caller pays. */
+export interface Answer {
+  status: number | undefined;
+  replayed: boolean;
+  billErrors: boolean;
+}
+
 /** One check in a call of Finish. It frees slots or corrects a charge, but never both. */
-export interface FinishedCheck {
+export interface FinishedCheck extends Partial<Answer> {
   attributes: Record<string, string>;
   holder?: string;
   requestId?: string;
@@ -60,6 +69,8 @@ export interface FinishedCheck {
   refund?: "REFUND_SCOPE_ALL" | "REFUND_SCOPE_QUOTAS";
 }
 
+/** Ends the request id of a report that follows a settlement. */
+const FOLLOW_UP = ".status";
 const MAX_COST = 2 ** 40;
 const DEFAULT_LEASE_MS = 30_000; // older nodes do not report the lease
 const RENEWALS_PER_LEASE = 3; // so that one may fail
@@ -117,6 +128,28 @@ export function portionInFinish(charge: Charge, portion: Portion): FinishedCheck
 
   const free = Object.keys(charge.costs ?? {}).map((unit) => [unit, 0] as const);
   return free.length > 0 ? settleMessage(charge, { costs: Object.fromEntries(free) }) : undefined;
+}
+
+/**
+ * A report leaves room for a later correction, which has the same request id: a quota takes only the first of the two.
+ * After a settlement, it has an id of its own, and refers to what the settlement has left charged. A refund needs none.
+ */
+export function reportInFinish(charge: Charge, answer: Answer): FinishedCheck | undefined {
+  const { id, cost, costs, corrected, settled } = charge;
+  const report = { ...correctionOf(charge), ...answer, estimate: cost, estimates: costs };
+  if (!corrected) return report;
+
+  return settled && { ...report, ...settled, requestId: id + FOLLOW_UP, estimate: settled.cost ?? cost, estimates: { ...costs, ...settled.costs } };
+}
+
+/** A node up to 0.12.0 has no call for a report. */
+export function isReport(check: FinishedCheck): boolean {
+  return check.replayed !== undefined;
+}
+
+/** Returns the request id of the settlement that must be applied before a check. */
+export function followedId(check: FinishedCheck): string | undefined {
+  return isReport(check) && check.requestId?.endsWith(FOLLOW_UP) ? check.requestId.slice(0, -FOLLOW_UP.length) : undefined;
 }
 
 export function isRelease(check: FinishedCheck): boolean {

@@ -1,7 +1,7 @@
 import { CrowdedOutError } from "./backlog.js";
 import type { Fetch } from "./channel-fetch.js";
-import { newCharge, portionInFinish, refundInFinish, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
-import type { AttributesInput, Cost, FinishedCheck, Portion } from "./charge.js";
+import { newCharge, portionInFinish, refundInFinish, renewalIntervalMs, reportInFinish, settleMessage, slotsMessage, validateInteger } from "./charge.js";
+import type { Answer, AttributesInput, Cost, FinishedCheck, Portion } from "./charge.js";
 import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
 import { FinishQueue } from "./finish-queue.js";
 import { FinishSender } from "./finish-sender.js";
@@ -169,7 +169,7 @@ export class Weir {
    */
   async settle(result: Result, used: Cost): Promise<Correction[]> {
     rejectUnknown(used, ["cost", "costs"]);
-    return this.#correct(result, settleMessage(result.charge, used));
+    return this.#correct(result, settleMessage(result.charge, used), { cost: used.cost, costs: { ...used.costs } });
   }
 
   /**
@@ -208,7 +208,14 @@ export class Weir {
     if (!check) return;
 
     charge.corrected = true;
+    charge.settled = check.costs && { costs: check.costs };
     await this.#finishQueue.finish(check);
+  }
+
+  /** @internal Queues the report of a response, and waits for its first attempt. */
+  async sendAnswer({ charge }: Result, answer: Answer): Promise<void> {
+    const check = reportInFinish(charge, answer);
+    if (check) await this.#finishQueue.finish(check);
   }
 
   /** @internal */
@@ -255,7 +262,7 @@ export class Weir {
     }
   }
 
-  async #correct({ allowed, charge }: Result, correction: FinishedCheck): Promise<Correction[]> {
+  async #correct({ allowed, charge }: Result, correction: FinishedCheck, settled?: Cost): Promise<Correction[]> {
     if (charge.look) throw new InvalidRequestError("a look costs nothing; correct only checks");
     if (!allowed) throw new InvalidRequestError("the check was denied and cost nothing; correct only allowed checks");
 
@@ -264,6 +271,7 @@ export class Weir {
     if (charge.corrected && charge.unconfirmed !== json) throw new InvalidRequestError("the check is already settled or refunded");
 
     charge.corrected = true;
+    charge.settled = settled;
     delete charge.unconfirmed;
     try {
       return readCorrections(await this.#finishQueue.correct(correction));

@@ -32,6 +32,7 @@ export interface NodeResponse {
   setHeader(name: string, value: string): unknown;
   appendHeader?(name: string, value: string): unknown;
   removeHeader?(name: string): unknown;
+  getHeaders?(): object;
   end(body: string): unknown;
   once(event: "close", listener: () => void): unknown;
 }
@@ -147,14 +148,44 @@ function onFirstWrite(response: Partial<Record<"write" | "end", (...args: never[
   }
 }
 
-/** The status is final at the first write. At the close event of a client that hung up, it would still be the default of 200. */
-function refundByStatus(response: NodeResponse, refund: (status: number) => Promise<void>): void {
-  let refunded: Promise<void> | undefined;
-  onFirstWrite(response, () => void (refunded ??= refund(response.statusCode)));
-  response.once("close", () => {
-    if (hasFailed(response)) refunded ??= refund(500);
+/**
+ * The status is final at the first write. At the close event of a client that hung up, it would still be the default of 200.
+ * The report waits for the response's end, by which a handler has usually settled.
+ */
+function billByStatus(request: NodeRequest, response: NodeResponse, { refund, report }: Admission): void {
+  let closed = request.socket.destroyed;
+  let unheard = closed;
+  let answered: { status: number; refunded: Promise<void> | undefined } | undefined;
+
+  const answer = (status: number) => (answered ??= { status, refunded: refund?.(status) });
+  const conclude = async () => {
+    if (!answered) return;
+    await answered.refunded;
+    await report?.({ status: answered.status, headers: Object.entries(response.getHeaders?.() ?? {}), unheard });
+  };
+
+  onFirstWrite(response, () => {
+    if (answered) return;
+    answer(response.statusCode);
+    if (closed) void conclude();
   });
-  if (isServerless(response)) beforeFinish(response, async () => refunded);
+  if (isServerless(response)) {
+    beforeFinish(response, conclude);
+    return;
+  }
+
+  response.once("close", () => {
+    closed = true;
+    if (hasFailed(response)) answer(500);
+    else unheard ||= !response.headersSent;
+    void conclude();
+  });
+}
+
+/** Node.js keeps the headers that `writeHead` receives only if the response has had another. */
+function keepHeaders(response: NodeResponse): void {
+  response.setHeader("Weir-Probe", "");
+  response.removeHeader?.("Weir-Probe");
 }
 
 function releaseAtEnd(request: NodeRequest, response: NodeResponse, release: () => Promise<void>): void {
@@ -192,7 +223,8 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
 
     if ("release" in outcome) {
       keepLists(response, outcome.headers);
-      if (outcome.refund) refundByStatus(response, outcome.refund);
+      if (outcome.report && !response.headersSent && Object.keys(outcome.headers).length === 0) keepHeaders(response);
+      if (outcome.refund ?? outcome.report) billByStatus(request, response, outcome);
       return true;
     }
     response.statusCode = outcome.status;

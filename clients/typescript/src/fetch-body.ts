@@ -1,4 +1,4 @@
-// Follows the body of a Fetch response: its first byte decides the refund, and its last waits for the slots' release.
+// Follows the body of a Fetch response: its first byte decides the bill, and its last waits for the slots' release.
 
 import type { ServerResponse } from "node:http";
 import { RELEASE_WAIT_MS, type Admission } from "./admission.js";
@@ -9,16 +9,21 @@ type Body = ReadableStream<Uint8Array>;
 type Reader = ReadableStreamDefaultReader<Uint8Array>;
 type Read = ReadableStreamReadResult<Uint8Array>;
 
+interface Duties extends Pick<Admission, "release" | "refund"> {
+  /** Refunds and reports a response. */
+  bill: (status: number, response: Response) => Promise<void>;
+}
+
 /**
  * Returns the body to send in place of `source`, and a promise for the end of the refund and the
  * release. `outgoing` is the response of node:http that will carry the body, if that is known.
  */
-export async function followBody(request: Request, response: Response, source: Body, { release, refund }: Admission, outgoing?: ServerResponse) {
+export async function followBody(request: Request, response: Response, source: Body, { release, refund, bill }: Duties, outgoing?: ServerResponse) {
   const reader = source.getReader();
   const first = readBytes(reader);
   const refunded = first.then(
-    () => refund?.(response.status),
-    () => refund?.(request.signal.aborted ? response.status : 500), // a client must not earn a refund by hanging up
+    () => bill(response.status, response),
+    () => bill(request.signal.aborted ? response.status : 500, response), // a client must not earn a refund by hanging up
   );
   // The headers of a stream do not wait for its first byte.
   if (refund && (await atMost(0, Promise.allSettled([first])))) await refunded;

@@ -49,7 +49,14 @@ export function withRateLimit<Rest extends unknown[]>(
     if (isNextRequest(request)) mount.compare(request, request.headers);
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
 
-    const { headers, release, refund } = outcome;
+    const { headers, release, refund, report } = outcome;
+    const bill = async (status: number, response?: Response) => {
+      const unheard = status >= 300 && request.signal.aborted;
+      await refund?.(status);
+      const reported = report?.({ status, headers: response?.headers ?? [], unheard });
+      if (reported) await waitBriefly(reported, context);
+    };
+
     try {
       const response = await handler(request, ...rest);
       // Hono's server forgets its default Content-Type unless the headers are read before the body.
@@ -57,20 +64,20 @@ export function withRateLimit<Rest extends unknown[]>(
       mount.compare(request, response.headers);
 
       if (response.body && request.method !== "HEAD" && (release ?? refund)) {
-        const { body, finished } = await followBody(request, response, response.body, outcome, rest.find(isNodeBindings)?.outgoing);
+        const { body, finished } = await followBody(request, response, response.body, { release, refund, bill }, rest.find(isNodeBindings)?.outgoing);
         context?.waitUntil(finished);
         return addHeaders(request, new Response(body, response), headers);
       }
 
       const released = release && waitBriefly(release(), context);
       if ((release ?? refund) && passesToRoute(response)) mount.warn(PROXY_PROBLEM, PROXY_REMEDY);
-      else if (refund && response.status >= 200) await refund(response.status);
+      else if ((refund ?? report) && response.status >= 200) await bill(response.status, response);
 
       await released;
       return addHeaders(request, response, headers);
     } catch (error) {
       if (release) await waitBriefly(release(), context);
-      await refund?.(thrownStatus(error) ?? 500);
+      await bill(thrownStatus(error) ?? 500);
       throw error;
     }
   }
@@ -105,9 +112,9 @@ interface WorkerContext {
   waitUntil(work: Promise<unknown>): void;
 }
 
-function waitBriefly(released: Promise<void>, context: WorkerContext | undefined): Promise<void> {
-  context?.waitUntil(released);
-  return atMost(RELEASE_WAIT_MS, released);
+function waitBriefly(sent: Promise<void>, context: WorkerContext | undefined): Promise<void> {
+  context?.waitUntil(sent);
+  return atMost(RELEASE_WAIT_MS, sent);
 }
 
 function isWorkerContext(argument: unknown): argument is WorkerContext {

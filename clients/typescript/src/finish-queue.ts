@@ -3,7 +3,7 @@
 // They have a lane each, so that no slot waits behind a quota's slow correction. A lane sends at once
 // while it has few calls in flight, and otherwise gathers a batch. Failed entries share one retry in each lane.
 
-import { isRelease, type FinishedCheck } from "./charge.js";
+import { followedId, isRelease, type FinishedCheck } from "./charge.js";
 import { atMost } from "./clock.js";
 import { InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
 import type { Attempt, FinishSender } from "./finish-sender.js";
@@ -40,6 +40,8 @@ interface Entry {
   /** Whether a caller will throw the entry's error, which is then not reported. */
   awaited: boolean;
   resolve: (first: Attempt) => void;
+  /** A report that takes this settlement back. If it came first, a node could cut it at the usage so far. */
+  follower?: Entry;
 }
 
 export class FinishQueue {
@@ -47,6 +49,8 @@ export class FinishQueue {
   readonly #report: Report;
   readonly #releases: Lane;
   readonly #corrections: Lane;
+  /** On an edge runtime, the lane of each charge's latest correction, by the charge's attributes. */
+  readonly #ownLanes = new WeakMap<object, Lane>();
 
   constructor(sender: FinishSender, report: Report) {
     this.#sender = sender;
@@ -80,7 +84,12 @@ export class FinishQueue {
     if (sharesIo) return isRelease(check) ? this.#releases : this.#corrections;
 
     // An edge runtime ends a request's timers and calls with it, so the request must see to its own retries.
-    return new Lane(isRelease(check) ? RELEASES : CORRECTIONS, this.#sender, this.#report);
+    if (isRelease(check)) return new Lane(RELEASES, this.#sender, this.#report);
+
+    const earlier = followedId(check) ? this.#ownLanes.get(check.attributes) : undefined;
+    const lane = earlier ?? new Lane(CORRECTIONS, this.#sender, this.#report);
+    this.#ownLanes.set(check.attributes, lane);
+    return lane;
   }
 }
 
@@ -90,6 +99,8 @@ class Lane {
   readonly #report: Report;
   /** The entries that are new, failed or in flight. */
   readonly #held = new Set<Entry>();
+  /** The held corrections. */
+  readonly #byId = new Map<string | undefined, Entry>();
   readonly #new: Entry[] = [];
   readonly #failed: Entry[] = [];
   readonly #whenEmpty: (() => void)[] = [];
@@ -114,6 +125,14 @@ class Lane {
 
       this.#size += entry.size + ENTRY_OVERHEAD;
       this.#held.add(entry);
+      const settlement = this.#byId.get(followedId(check));
+      if (settlement) {
+        settlement.follower = entry;
+        resolve({}); // its caller must not sit through the retries
+        return;
+      }
+
+      if (check.requestId) this.#byId.set(check.requestId, entry);
       this.#new.push(entry);
       watchUntilEmpty(this);
       this.#dispatch();
@@ -137,6 +156,7 @@ class Lane {
   #dropAll(reason: string): void {
     this.#new.length = 0;
     this.#failed.length = 0;
+    for (const entry of this.#held) delete entry.follower;
     this.#drop([...this.#held], reason);
   }
 
@@ -172,6 +192,7 @@ class Lane {
     for (let pauses = true; this.#failed.length > 0; ) {
       if (pauses) await pause();
       pauses = !(await this.#retryBatch());
+      this.#dispatch();
     }
     this.#retrying = false;
   }
@@ -240,6 +261,8 @@ class Lane {
 
   #remove(entry: Entry): void {
     if (this.#held.delete(entry)) this.#size -= entry.size + ENTRY_OVERHEAD;
+    this.#byId.delete(entry.check.requestId);
+    if (entry.follower) this.#new.push(entry.follower);
     if (this.#held.size > 0) return;
 
     busyLanes.delete(this);

@@ -1,6 +1,6 @@
 // One call of Finish, or the older call that does its work on a node up to 0.12.0.
 
-import { asOlderCall, isRelease, type FinishedCheck } from "./charge.js";
+import { asOlderCall, isRelease, isReport, type FinishedCheck } from "./charge.js";
 import { InvalidRequestError, UnavailableError, type WeirError } from "./errors.js";
 import type { Transport } from "./transport.js";
 import { INVALID_ARGUMENT, type CorrectionResponse, type FinishResult } from "./wire.js";
@@ -57,6 +57,8 @@ export class FinishSender {
   }
 
   async #sendOlderCall(check: FinishedCheck): Promise<Attempt> {
+    if (isReport(check)) return {};
+
     try {
       const response = await this.#transport.call(...asOlderCall(check), !isRelease(check));
       this.#warn(response.warnings);

@@ -1,4 +1,4 @@
-"""What blocking middleware owes an admitted request: it frees the slots as the response ends, and then refunds."""
+"""What blocking middleware owes an admitted request: freeing the slots as the response ends, and its bill."""
 
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -25,12 +25,19 @@ class Admission:
         self._result = result
         self._refund = refund
         self._has_costs = has_costs
+        if refund and result._charged_quota:
+            result._charge.bills_errors = True
 
         self._holding = Holding()
         self._keeper: threading.Thread | None = None
         if result._holds_slots:
             self._keeper = threading.Thread(target=self._keep_slots, name="weir-slots", daemon=True)
             self._keeper.start()
+
+    @property
+    def needs_only_status(self) -> bool:
+        """Whether a file can go to the server unwrapped, which may then use sendfile."""
+        return not self._keeper and not self._refund
 
     def stream(self, body: Iterable[bytes]) -> Iterator[bytes]:
         """Pass a body on, and free the slots before its last chunk or the server's terminator."""
@@ -59,6 +66,8 @@ class Admission:
             self._keeper.join()
         if self._refund and self.progress.status and refundable(self._result):
             self._client._give_back(self._result, self._refund(self.progress.status), has_costs=self._has_costs)
+        if self._result._charged_quota and (answer := self.progress.answer()):
+            self._client._send_answer(self._result, answer)
 
     def _keep_slots(self) -> None:
         """One thread does both, because a renewal after the release would take the slots again."""

@@ -18,6 +18,7 @@ from ._async_admission import (
     Receive,
     Scope,
     Send,
+    decode,
     encode,
     resolve,
 )
@@ -142,7 +143,7 @@ def _looks_like(name: bytes, header: bytes) -> bool:
 
 async def _send_merged(staged: _stage.StagedHeaders, send: Send, event: Event) -> None:
     if event["type"] in RESPONSE_STARTS:
-        own = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in event["headers"]]
+        own = decode(event["headers"])
         merged = [(name.encode("latin-1").lower(), value.encode("latin-1")) for name, value in staged.merged_into(own)]
         event = {**event, "headers": merged}
     await send(event)

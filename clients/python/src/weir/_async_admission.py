@@ -1,7 +1,7 @@
-"""What ASGI middleware owes an admitted request: headers, freeing the slots as the response ends, and the refund."""
+"""What ASGI middleware owes an admitted request: headers, freeing the slots as the response ends, and its bill."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
@@ -37,6 +37,8 @@ class AsyncAdmission:
         self._headers: list[tuple[bytes, bytes]] = []
         self._clients: list[AsyncClient] = []
         self._refunds: list[Callable[[int], Awaitable[None]]] = []
+        self._billed: list[tuple[AsyncClient, Result]] = []
+        """The checks that charged a quota."""
         self._slots: AsyncExitStack | None = None
         self._freeing: asyncio.Task[None] | None = None
 
@@ -45,8 +47,14 @@ class AsyncAdmission:
 
     def add_refund(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
         self._clients.append(client)
-        if refund and self._scope["type"] == "http":
+        if self._scope["type"] != "http":
+            return
+
+        if refund:
             self._refunds.append(partial(_give_back, client, result, refund, has_costs=has_costs))
+        if result._charged_quota:
+            result._charge.bills_errors |= bool(refund)
+            self._billed.append((client, result))
 
     async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
         self.add_refund(client, result, refund, has_costs=has_costs)
@@ -56,12 +64,12 @@ class AsyncAdmission:
 
     async def serve(self, app: App, receive: Receive) -> None:
         try:
-            await app(self._scope, receive, self._forward)
+            await app(self._scope, partial(self._receive, receive), self._forward)
         except Exception:
             self._progress.fail()
             raise
         finally:
-            if self._slots or self._refunds:
+            if self._slots or self._refunds or self._progress.answer():
                 finishing = asyncio.create_task(self._finish())  # it outlives a cancelled request
                 for client in self._clients:
                     client._track(finishing)
@@ -75,17 +83,26 @@ class AsyncAdmission:
         if status := self._progress.status:
             for refund in self._refunds:
                 await refund(status)
+        if answer := self._progress.answer():
+            for client, result in self._billed:
+                await client._send_answer(result, answer)
+
+    async def _receive(self, receive: Receive) -> Event:
+        event = await receive()
+        if event["type"] == "http.disconnect":
+            self._progress.hang_up(unheard=self._progress.status is None)
+        return event
 
     async def _forward(self, event: Event) -> None:
         if event["type"] in RESPONSE_STARTS:
             event = self._with_headers(event)
-        if not self._slots and not self._refunds:
+        if not (self._slots or self._refunds or self._billed):
             return await self._send(event)
 
         try:
             return await self._follow(event)
-        except OSError:  # the caller has left, which earns no refund
-            self._progress.keep_status()
+        except OSError:
+            self._progress.hang_up(unheard=event["type"] == "http.response.start")
             raise
 
     def _with_headers(self, start: Event) -> Event:
@@ -97,8 +114,7 @@ class AsyncAdmission:
     async def _follow(self, event: Event) -> None:
         match event["type"]:
             case "http.response.start":
-                length = next((value for name, value in event["headers"] if name.lower() == b"content-length"), None)
-                self._progress.start(event["status"], length)
+                self._progress.start(event["status"], decode(event["headers"]))
                 if self._progress.left == 0:  # the head is the whole response
                     await self._free_slots()
                 await self._send(event)
@@ -132,6 +148,10 @@ async def _give_back(client: AsyncClient, result: Result, refund: _Refund, statu
 
 async def resolve(value: T | Awaitable[T]) -> T:
     return await value if isinstance(value, Awaitable) else value
+
+
+def decode(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[str, str]]:
+    return [(name.decode("latin-1"), value.decode("latin-1")) for name, value in headers]
 
 
 def encode(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:

@@ -12,7 +12,7 @@ from ._async_transport import AsyncTransport
 from ._backlog import Caller
 from ._base import BaseClient, InTurn, Patience, queued
 from ._call import Method
-from ._charge import Charge, Message
+from ._charge import Charge, Message, Used
 from ._clock import WALL_CLOCK, LoopClock
 from ._errors import InvalidRequestError, UnavailableError
 from ._finisher import AsyncFinisher
@@ -115,7 +115,8 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         A check can be settled or refunded once. After UnavailableError, the client retries, and a repeat is safe.
         Like `refund` and `release`, the call goes on if its task is cancelled.
         """
-        return await self._correct(result, result._charge.settlement(cost, costs or {}))
+        used = (cost, dict(costs or {}))
+        return await self._correct(result, result._charge.settlement(*used), used)
 
     async def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
@@ -160,8 +161,8 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         self._track(task)
         await asyncio.shield(task)
 
-    async def _correct(self, result: Result, check: Message | None) -> list[Correction]:
-        with result._charge.correcting(result.allowed, check):
+    async def _correct(self, result: Result, check: Message | None, settled: Used | None = None) -> list[Correction]:
+        with result._charge.correcting(result.allowed, check, settled):
             return await self._state().finisher.correct(check) if check else []
 
     async def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
@@ -169,6 +170,11 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         with self._reporting("request stays charged"):
             if check := claim_refund(result, portion, has_costs=has_costs):
                 await self._state().finisher.finish(check)
+
+    async def _send_answer(self, result: Result, answer: Message) -> None:
+        """Queue the report of a response, and wait for its first attempt."""
+        if check := result._charge.claim_report(answer):
+            await self._state().finisher.finish(check)
 
     def _check(self, charge: Charge, message: Message, request_id: str | None) -> Awaitable[Result]:
         if request_id:  # a retry with this id would share the slots

@@ -10,9 +10,13 @@ from ._errors import InvalidRequestError
 from ._pickling import loads_older_pickles
 
 Message = dict[str, object]
+Used = tuple[int | None, dict[str, int]]
+"""The `cost` and `costs` of a settlement."""
 
 _REFUND_QUOTAS = "REFUND_SCOPE_QUOTAS"
 _REFUND_ALL = "REFUND_SCOPE_ALL"
+_FOLLOW_UP = ".status"
+"""Ends the request id of a report that follows a settlement."""
 _MAX_COST = 1 << 40
 _DEFAULT_LEASE_MS = 30_000  # older nodes do not report the lease
 _RENEWALS_PER_LEASE = 3  # so that one may fail
@@ -31,6 +35,10 @@ class Charge:
     look: bool = False
     unawaited: Message | None = None
     """A correction that stayed queued when its caller was cancelled or got UnavailableError."""
+    settled: Used | None = None
+    bills_errors: bool = False
+    """The application has a `refund` function, which replaces the default for errors."""
+    reported: bool = False
 
     def __post_init__(self) -> None:
         _validate_costs(self.cost, self.costs)
@@ -68,12 +76,30 @@ class Charge:
         scope = _REFUND_QUOTAS if quotas_only else _REFUND_ALL
         return self._correction() | {"estimate": self.cost, "estimates": dict(self.costs), "refund": scope}
 
+    def claim_report(self, answer: Message) -> Message | None:
+        """Return the check of Finish from which a node decides whether a response is billed, once.
+
+        It leaves room for a later correction, which has the same request id: a quota takes only the first of the two.
+        After a settlement, it has an id of its own, and refers to what the settlement has left charged.
+        """
+        if self.reported or (self.corrected and not self.settled):
+            return None
+        self.reported = True
+
+        check = self._correction() | answer | {"billErrors": self.bills_errors}
+        if not self.settled:
+            return check | {"estimate": self.cost, "estimates": self.costs}
+
+        cost, costs = self.settled
+        check |= {"requestId": self.id + _FOLLOW_UP, "estimates": self.costs | costs, "costs": costs}
+        return check | ({"estimate": self.cost} if cost is None else {"estimate": cost, "cost": cost})
+
     def _correction(self) -> Message:
         echoed = {name: value for name, value in (self.response or {}).items() if name in ("checkedAtMs", "receipt")}
         return {"attributes": self.attributes, "requestId": self.id, **echoed}
 
     @contextmanager
-    def correcting(self, allowed: bool, check: Message | None) -> Iterator[None]:
+    def correcting(self, allowed: bool, check: Message | None, settled: Used | None) -> Iterator[None]:
         """Permit one correction, and its repeats until one succeeds. Another would return the estimate twice."""
         if self.look:
             raise InvalidRequestError("a look costs nothing; correct only checks")
@@ -83,11 +109,13 @@ class Charge:
             raise InvalidRequestError("the check is already settled or refunded")
 
         self.corrected = True
+        self.settled = settled
         self.unawaited = None
         try:
             yield
         except InvalidRequestError:
             self.corrected = False
+            self.settled = None
             raise
         except BaseException:
             self.unawaited = check
@@ -97,6 +125,16 @@ class Charge:
 def is_release(check: Message) -> bool:
     """Whether a check of Finish frees slots. The client's other checks correct a charge, and none does both."""
     return "holder" in check
+
+
+def is_report(check: Message) -> bool:
+    """Whether a check of Finish tells of a response. A node up to 0.12.0 has no call for that."""
+    return "replayed" in check
+
+
+def followed_id(check: Message) -> str | None:
+    """Return the request id of the settlement that must be applied before a check of Finish."""
+    return str(check["requestId"]).removesuffix(_FOLLOW_UP) if is_report(check) and "costs" in check else None
 
 
 def as_older_call(check: Message) -> tuple[Literal["Release", "Settle", "Refund"], Message]:

@@ -12,7 +12,7 @@ from . import _wire
 from ._backlog import Caller
 from ._base import BaseClient, InTurn, Patience, queued
 from ._call import ATTEMPT_ERRORS, Method
-from ._charge import Charge, Message
+from ._charge import Charge, Message, Used
 from ._clock import WALL_CLOCK
 from ._errors import InvalidRequestError, UnavailableError
 from ._finisher import Finisher
@@ -117,7 +117,8 @@ class Client(BaseClient[int, _ProcessState]):
 
         A check can be settled or refunded once. After UnavailableError, the client retries, and a repeat is safe.
         """
-        return self._correct(result, result._charge.settlement(cost, costs or {}))
+        used = (cost, dict(costs or {}))
+        return self._correct(result, result._charge.settlement(*used), used)
 
     def refund(self, result: Result, *, quotas_only: bool = False) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`.
@@ -150,8 +151,8 @@ class Client(BaseClient[int, _ProcessState]):
         except UnavailableError as error:
             return self._unanswered(charge, error)
 
-    def _correct(self, result: Result, check: Message | None) -> list[Correction]:
-        with result._charge.correcting(result.allowed, check):
+    def _correct(self, result: Result, check: Message | None, settled: Used | None = None) -> list[Correction]:
+        with result._charge.correcting(result.allowed, check, settled):
             return self._state().finisher.correct(check) if check else []
 
     def _give_back(self, result: Result, portion: Portion | None, *, has_costs: bool = False) -> None:
@@ -159,6 +160,11 @@ class Client(BaseClient[int, _ProcessState]):
         with self._reporting("request stays charged"):
             if check := claim_refund(result, portion, has_costs=has_costs):
                 self._state().finisher.finish(check)
+
+    def _send_answer(self, result: Result, answer: Message) -> None:
+        """Queue the report of a response, and wait for its first attempt."""
+        if check := result._charge.claim_report(answer):
+            self._state().finisher.finish(check)
 
     def _await_turn(self, result: Result) -> None:
         try:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 
 from . import _wire
 from ._call import Method
-from ._charge import Message, as_older_call, is_release
+from ._charge import Message, as_older_call, followed_id, is_release, is_report
 from ._errors import InvalidRequestError, UnavailableError, WeirError
 
 MAX_BYTES = 16 << 20
@@ -52,6 +52,8 @@ class _Entry:
     """On the wall clock, which also counts the time in which a serverless process is frozen."""
     tried: FirstAttempt
     raises: bool
+    follower: "_Entry | None" = None
+    """A report that takes this settlement back. If it came first, a node could cut it at the usage so far."""
 
     @property
     def is_awaited(self) -> bool:
@@ -67,6 +69,8 @@ class _Lane:
     held: set[_Entry] = field(default_factory=set)
     """The entries that are new, failed or in flight."""
     size: int = 0
+    by_id: dict[object, _Entry] = field(default_factory=dict)
+    """The held corrections."""
     new: deque[_Entry] = field(default_factory=deque)
     in_flight: int = 0
     """Calls with new entries."""
@@ -75,9 +79,24 @@ class _Lane:
     pauses: bool = True
     """False while retries get through."""
 
+    def add(self, entry: _Entry) -> None:
+        self.held.add(entry)
+        self.size += entry.size + _ENTRY_OVERHEAD
+        if settlement := self.by_id.get(followed_id(entry.check)):
+            settlement.follower = entry
+            entry.tried.set_result(())  # its caller must not sit through the retries
+            return
+
+        self.new.append(entry)
+        if "requestId" in entry.check:
+            self.by_id[entry.check["requestId"]] = entry
+
     def remove(self, entry: _Entry) -> None:
         self.held.remove(entry)
         self.size -= entry.size + _ENTRY_OVERHEAD
+        self.by_id.pop(entry.check.get("requestId"), None)
+        if entry.follower:
+            self.new.append(entry.follower)
 
 
 @dataclass(eq=False, slots=True)
@@ -107,9 +126,7 @@ class FinishQueue:
         entry = _Entry(check, len(json.dumps(check)), time.time() + _RETRY_FOR, tried, raises)
         with self._changed:
             if lane.size + entry.size + _ENTRY_OVERHEAD <= MAX_BYTES:
-                lane.size += entry.size + _ENTRY_OVERHEAD
-                lane.held.add(entry)
-                lane.new.append(entry)
+                lane.add(entry)
                 return self._take_new(lane)
 
         self._dropped(lane, [entry], "the queue is full")
@@ -131,6 +148,10 @@ class FinishQueue:
             expired = [entry for entry in batch.entries if entry in lane.held and entry.expires <= now]
             for entry in expired:
                 lane.remove(entry)
+            if batch.as_older_call and is_report((only := batch.entries[0]).check) and only in lane.held:
+                lane.remove(only)
+                self._wake({only: ()})
+                self._changed.notify_all()
             batch.entries = [entry for entry in batch.entries if entry in lane.held]
         self._dropped(lane, expired, f"no node accepted them for {_RETRY_FOR} s")
 

@@ -30,7 +30,8 @@ def claim_refund(result: Result, portion: Portion | None, *, has_costs: bool) ->
     elif not has_costs:
         raise InvalidRequestError('refund returned "units"; set the option costs too')
     elif charge.costs:
-        check = charge.settlement(None, dict.fromkeys(charge.costs, 0))
+        charge.settled = (None, dict.fromkeys(charge.costs, 0))
+        check = charge.settlement(*charge.settled)
     else:
         return None
 

@@ -1,10 +1,17 @@
 """How far an admitted request's response has come."""
 
+import re
+from collections.abc import Iterable
+
+from ._charge import Message
+
 HOLD_BACK = 0.05
 """The longest that the end of a response waits for its slots to be freed, in seconds.
 
 Without the wait, the caller's next request could arrive first, and be denied its own slot.
 """
+
+_REPLAY_HEADER = re.compile(r"(x-)?idempoten(t|cy)-replay(ed)?")
 
 
 class Progress:
@@ -15,13 +22,19 @@ class Progress:
         """The bytes that the caller still expects, if the length is known."""
         self._method = method
         self._final = False
+        self._replayed = False
+        self._unheard = False
 
-    def start(self, status: int, content_length: str | bytes | None) -> None:
+    def start(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
+        fields = {name.lower(): value.strip() for name, value in headers}
         self.status = status
+        self._replayed = any(v.lower() == "true" and _REPLAY_HEADER.fullmatch(name) for name, v in fields.items())
+
+        length = fields.get("content-length", "")
         if self._method == "HEAD" or status in (204, 304):
             self.left = 0
         else:
-            self.left = int(content_length) if content_length and content_length.isdigit() else None
+            self.left = int(length) if length.isdecimal() else None
 
     def advance(self, chunk: bytes) -> bool:
         """Count a chunk of the body, and return whether it completes the response."""
@@ -35,7 +48,18 @@ class Progress:
         """Let no later exception change the status."""
         self._final = True
 
+    def hang_up(self, *, unheard: bool) -> None:
+        """Note that the caller has left. A caller who has not got the status pays, whatever it is."""
+        self._unheard |= unheard
+        self.keep_status()
+
     def fail(self) -> None:
         """Note an exception of the application. Before the body's first byte, it counts as 500."""
         if not self._final:
             self.status = 500
+
+    def answer(self) -> Message | None:
+        """Return what a node needs to decide the bill, unless every quota bills this response."""
+        if self.status and self.status >= 300 and not self._unheard:
+            return {"status": self.status, "replayed": self._replayed}
+        return {"replayed": True} if self._replayed else None

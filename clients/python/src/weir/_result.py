@@ -82,6 +82,10 @@ class Result:
         return bool(self._charge and self._charge.renewal_interval)  # applications' tests pass None as the charge
 
     @property
+    def _charged_quota(self) -> bool:
+        return bool(self._charge and self._charge.response and "checkedAtMs" in self._charge.response)
+
+    @property
     def denial(self) -> Decision | None:
         """The decision that denied the request."""
         return next((d for d in self.decisions if not d.allowed and not d.shadow), None)

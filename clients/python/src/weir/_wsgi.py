@@ -87,8 +87,8 @@ class WSGIMiddleware:
             added = {**limit_headers, **access.added_to(name for name, _ in headers)}
             return start_response(status, [*headers, *added.items()], exc_info)
 
-        if not result._holds_slots and not self.refund:
-            return self.app(environ, start)  # unwrapped, so that the server can still use sendfile
+        if not (result._holds_slots or result._charged_quota or self.refund):
+            return self.app(environ, start)
         refund = partial(self.refund, environ) if self.refund else None
         admission = Admission(self.client, result, request.method, refund, has_costs=bool(self.costs))
         return self._serve(admission, environ, start)
@@ -96,8 +96,7 @@ class WSGIMiddleware:
     def _serve(self, admission: Admission, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
             write = start_response(status, headers, exc_info)
-            length = next((value for name, value in headers if name.lower() == "content-length"), None)
-            admission.progress.start(int(status[:3]), length)
+            admission.progress.start(int(status[:3]), headers)
             return partial(_write, admission, write)
 
         admission.progress.status = 500  # the server's answer if the application starts no response
@@ -108,6 +107,8 @@ class WSGIMiddleware:
             except Exception:
                 admission.progress.fail()
                 raise
+            if admission.needs_only_status and _is_file(body, environ):
+                return body
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
 
@@ -158,6 +159,11 @@ def _escape(path: str, encoding: str) -> str:
 def _header(environ: WSGIEnvironment, name: str) -> list[bytes]:
     value = environ.get("HTTP_" + name.upper().replace("-", "_"))
     return [value.encode("latin-1")] if value else []
+
+
+def _is_file(body: object, environ: WSGIEnvironment) -> bool:
+    """Whether a body comes from the server's file wrapper. That of uWSGI returns the file itself."""
+    return type(body) is environ.get("wsgi.file_wrapper") or hasattr(body, "fileno")
 
 
 def _write(admission: Admission, write: _Write, chunk: bytes) -> None:

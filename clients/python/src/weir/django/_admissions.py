@@ -1,4 +1,4 @@
-"""Following admitted requests to the end of their responses, for slots and refunds."""
+"""Following admitted requests to the end of their responses, for slots and bills."""
 
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
@@ -6,7 +6,7 @@ from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
 from asgiref.sync import sync_to_async
 from django.core.signals import request_finished
 from django.dispatch import receiver
-from django.http import HttpResponseBase, StreamingHttpResponse
+from django.http import FileResponse, HttpResponseBase, StreamingHttpResponse
 
 from .._admission import Admission
 
@@ -22,7 +22,10 @@ def close_with_request(admission: Admission) -> None:
 
 
 def follow(admission: Admission, response: HttpResponseBase) -> None:
-    admission.progress.start(response.status_code, response.get("Content-Length"))
+    admission.progress.start(response.status_code, response.items())
+    if admission.needs_only_status and isinstance(response, FileResponse) and response.file_to_stream:
+        return
+
     if not isinstance(response, StreamingHttpResponse) or admission.progress.left == 0:
         admission.free_slots()
     if isinstance(response, StreamingHttpResponse):

@@ -53,7 +53,7 @@ class RequestLimits:
             self.staged = _stage.begin(scope_or_environ(request))
         self.headers = _stage.hand_over(scope_or_environ(request), result)
 
-        if result._holds_slots or options.refund:
+        if result._holds_slots or result._charged_quota or options.refund:
             refund = partial(options.refund, request) if options.refund else None
             admission = Admission(options.client, result, str(request.method), refund, has_costs=bool(options.costs))
             self.admissions.append(admission)
