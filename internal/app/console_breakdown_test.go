@@ -86,7 +86,7 @@ func TestConsoleShowsABreakdown(t *testing.T) {
 	for i := range 5 {
 		use("GET /", "live", fmt.Sprint("invented-", i), 10)
 	}
-	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)GET /<img .*=1\+1<img .*Other\s+Smaller combinations\s+40`)
+	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)GET /<img .*=1\+1<img .*Other\s*Smaller combinations\s+40`)
 	b.follow("[data-breakdown] a")
 	b.follow("#days a")
 	assert.Contains(t, b.text("#breakdown"), "=1+1"+markup)
