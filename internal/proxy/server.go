@@ -5,11 +5,13 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/memory"
+	"github.com/weirhq/weir/internal/rpc/client/finishes"
 )
 
 // Only headers and idle connections time out, since a body or response may take any time.
@@ -101,10 +103,25 @@ func (p *Proxy) Shutdown(grace context.Context, server *http.Server) {
 		cancel()
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(grace), flushWait)
-	defer cancel()
-	if err := p.limiter.Flush(ctx); err != nil {
-		slog.WarnContext(ctx, "stopping with refunds, costs or releases that are now lost", "error", err)
+	p.flush(context.WithoutCancel(grace))
+}
+
+// flush sends what the proxy still holds, for as long as the nodes take some of it. After an outage, that can be very much.
+func (p *Proxy) flush(ctx context.Context) {
+	for before, wait := math.MaxInt, time.Duration(0); ; wait = flushWait { // the first attempt only counts
+		attempt, cancel := context.WithTimeout(ctx, wait)
+		unsent, failed := errors.AsType[*finishes.UnsentError](p.limiter.Flush(attempt))
+		cancel()
+		if !failed {
+			return
+		}
+
+		left := unsent.Releases + unsent.Corrections
+		if left >= before {
+			slog.WarnContext(ctx, "stopping with charges, refunds or releases that are now lost", "error", unsent)
+			return
+		}
+		before = left
 	}
 }
 

@@ -275,8 +275,20 @@ func (q *Queue) Flush(ctx context.Context) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	corrections := q.corrections.entries + len(q.late.sealed)*maxBatchEntries + q.late.openChecks
-	return fmt.Errorf("no node has taken %d releases, and %d refunds and costs: %w", q.releases.entries, corrections, ctx.Err())
+	return &UnsentError{Releases: q.releases.entries, Corrections: corrections, cause: ctx.Err()}
 }
+
+// UnsentError is the error of Flush.
+type UnsentError struct {
+	Releases, Corrections int
+	cause                 error
+}
+
+func (e *UnsentError) Error() string {
+	return fmt.Sprintf("no node has taken %d releases, and %d refunds and costs: %v", e.Releases, e.Corrections, e.cause)
+}
+
+func (e *UnsentError) Unwrap() error { return e.cause }
 
 // corrects reports whether an entry does more than free slots, for which it needs no id.
 func (e *entry) corrects() bool { return e.Check.GetRequestId() != "" }
