@@ -60,6 +60,7 @@ func (l *Ledger) Export(ctx context.Context, w io.Writer, f Filter, format Forma
 // also selects its bridge. It reads a page at a time, so a slow reader holds no database connection.
 // The warnings say why usage or overage may be missing, or invoiced twice.
 func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (warnings []string, err error) {
+	r.Period = bill.Label(r.Period)
 	if err := l.checkFilter(ctx, r.Filter); err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/keying"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
@@ -37,7 +38,7 @@ func (l *Ledger) CustomerIn(ctx context.Context, meter, period string, attribute
 	name := current
 	var latest string
 	for _, candidate := range append(earlier, current) {
-		found, err := l.find(ctx, Query{Filter: Filter{Meter: meter, Period: period, Customer: candidate}, Order: NewestFirst, Limit: 1, NamesOnly: true})
+		found, err := l.find(ctx, Query{Filter: Filter{Meter: meter, Period: bill.Label(period), Customer: candidate}, Order: NewestFirst, Limit: 1, NamesOnly: true})
 		if err != nil {
 			return nil, err
 		}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/quota"
 )
@@ -55,6 +55,7 @@ func reported(p *quota.Policy, attributes map[string]string) (customer []string,
 
 // History lists entries, newest period first.
 func (l *Ledger) History(ctx context.Context, f Filter, r PageRequest) (Page, error) {
+	f.Period = bill.Label(f.Period)
 	return l.page(ctx, Query{Filter: f, Order: NewestFirst}, r)
 }
 
@@ -75,12 +76,9 @@ func (l *Ledger) page(ctx context.Context, q Query, r PageRequest) (Page, error)
 	return Page{Entries: entries[:size], NextToken: token}, err
 }
 
-// periodLabel matches quota.Period.Label.
-var periodLabel = regexp.MustCompile(`^(lifetime|(year:\d{4}|month:\d{4}-(0[1-9]|1[0-2])|week:\d{4}-W\d\d|day:\d{4}-\d\d-\d\d|hour:\d{4}-\d\d-\d\dT\d\d:\d\dZ)(-bridge)?)$`)
-
 // checkFilter rejects mistakes that would otherwise look like a period without usage.
 func (l *Ledger) checkFilter(ctx context.Context, f Filter) error {
-	if f.Period != "" && !periodLabel.MatchString(f.Period) {
+	if f.Period != "" && !bill.IsLabel(f.Period) {
 		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, year:2026 or lifetime. The short period after a change of billing day is month:2026-12-bridge", quota.ErrInvalid, f.Period)
 	}
 	if !f.EndsBefore.IsZero() && !f.EndsBefore.After(f.EndsFrom) {

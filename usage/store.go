@@ -42,6 +42,8 @@ type EntryStore interface {
 type GrantStore interface {
 	// Grant returns a grant, or quota.ErrNotFound.
 	Grant(ctx context.Context, id string) (Grant, error)
+	// Grants returns those of an entry, in any order.
+	Grants(ctx context.Context, key string) ([]Grant, error)
 	// SaveGrant stores a grant and the entry that includes it, or neither. It returns
 	// quota.ErrConflict if the id is taken or Save would leave the entry out.
 	SaveGrant(ctx context.Context, g Grant, e Entry) error

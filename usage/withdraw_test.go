@@ -45,6 +45,10 @@ func testWithdrawals(t *testing.T, f *fixture) {
 	require.True(t, again.Duplicate && again.Withdrawn)
 	s := f.history("acme")[0]
 	require.Equal(t, []int64{20, 10, 20}, []int64{s.Granted, s.Overage, f.pushed[again.Entry.Account.Key].NetGranted()})
+	left, err := f.Withdrawable(t.Context(), again.Entry.Account.Key)
+	require.NoError(t, err)
+	require.Len(t, left, 2)
+	require.Equal(t, []string{"33", "32"}, []string{left[0].ID, left[1].ID})
 	require.Contains(t, f.thresholds(), 100)
 	logged, _, err := f.policies.Audit(t.Context(), policystore.AuditQuery{Kinds: []string{policystore.AuditGrant}, Limit: 100})
 	require.NoError(t, err)

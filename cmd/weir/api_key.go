@@ -35,7 +35,7 @@ func (k *customerKey) value() string {
 	if k.apiKey == "" || naming.IsIdentifier(k.apiKey) {
 		return k.apiKey
 	}
-	return headers.HashAPIKey(k.apiKey)
+	return headers.HashAPIKey(directory.BareKey(k.apiKey))
 }
 
 // addTo returns the arguments with the flag as one more.

@@ -23,7 +23,7 @@ func keyDigest(key string) (string, error) {
 	if key == "" {
 		return "", exitError{misuse, errors.New("--api-key: is missing; give the key there or in WEIR_API_KEY")}
 	}
-	hash, err := directory.ParseKey(key)
+	hash, err := directory.ParseKey(directory.BareKey(key))
 	if err != nil {
 		return "", exitError{misuse, err}
 	}

@@ -50,6 +50,9 @@ func (c *cli) grant() *cobra.Command {
 			c.printWarnings([]string{"this customer has no reported usage in this period; if you expected some, check that you named the right customer"})
 			c.noteUnhashedKey(r.GetAttributes())
 		}
+		if !granted.GetDuplicate() {
+			c.noteGrantEffects(e, r.GetAmount())
+		}
 		return c.print(granted, []string{fmt.Sprintf("%s %d %s for %s; %s remaining", verb, r.GetAmount(), e.GetMeter(), e.GetPeriod(), unitsOrUnlimited(e.Remaining))})
 	})
 	cmd.Long = `Add units to a customer's quota for the current period.
@@ -62,4 +65,15 @@ POLICY may be left out for a customer of the directory who has one quota.`
 	cmd.Flags().StringVar(&r.Id, "id", "", "unique id, such as an order number; repeating it adds nothing (required)")
 	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason, for the audit log")
 	return cmd
+}
+
+// noteGrantEffects says what a grant has done that "remaining" does not show. e includes the grant.
+func (c *cli) noteGrantEffects(e *weirv1.UsageEntry, amount int64) {
+	uncovered := e.GetUsed() - e.GetWaived() - e.GetGranted()
+	if e.Limit != nil && uncovered >= e.GetLimit() {
+		fmt.Fprintf(c.err, "note: the quota is still used up; it has room again after a further grant of at least %d\n", uncovered-e.GetLimit()+1)
+	}
+	if before := uncovered + amount - e.GetIncluded(); e.Included != nil && before > 0 {
+		fmt.Fprintf(c.err, "note: the grant lowers the overage to bill from %d to %d\n", before, e.GetOverage())
+	}
 }

@@ -48,7 +48,7 @@ func (c *call) printWithKeyNames(ctx context.Context, answer proto.Message, rows
 
 // keyName returns the API key hash behind a stored digest, or else that digest, which commands accept too.
 func (c *call) keyName(ctx context.Context, digest string) string {
-	owner, _ := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: digest})
+	owner, _ := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: digest, NameKey: true})
 	return cmp.Or(owner.GetUsageKeys()[digest], digest)
 }
 

@@ -15,6 +15,17 @@ var buttons = []struct {
 	{regexp.MustCompile(`see weir override list \S+`), "the policy's page lists them"},
 	{regexp.MustCompile(`weir policy list shows the ids`), "Policies lists the ids"},
 	{regexp.MustCompile(`run:?\s+weir region (drain|remove)( [^\s,]+)?`), "$1 it under Regions"},
+
+	{regexp.MustCompile(`use --shorten to replace it`), "to shorten it, unblock first"},
+	{regexp.MustCompile(`weir block list shows all blocks`), "it may have ended"},
+	{regexp.MustCompile(`run:\s+weir customer list --no-limit`), `choose "Without a limit" under Customers`},
+	{regexp.MustCompile(`weir customer list shows the ids|see weir customer list`), "search under Customers"},
+	{regexp.MustCompile(`with weir customer list, or add the customer with weir customer set`), "under Customers, or add the customer there"},
+	{regexp.MustCompile(`see weir customer show`), "the customer's page lists the keys"},
+	{regexp.MustCompile(`run:\s+weir customer key remove ID --api-key HASH`), `use "Revoke a key" on the customer's page`},
+	{regexp.MustCompile(`\(--api-key KEY behind a gateway\)`), "or the API key"},
+	{regexp.MustCompile(`or --api-key KEY`), "enter an API key in its own field, or search under Customers"},
+	{regexp.MustCompile(`(includes? too much); .*weir usage include.*`), "$1; see the bills to review"},
 }
 
 // advice names the console's own way in place of a command.
@@ -23,4 +34,12 @@ func advice(message string) string {
 		message = b.command.ReplaceAllString(message, b.instead)
 	}
 	return message
+}
+
+// advised is advice for each of some messages.
+func advised(messages []string) (all []string) {
+	for _, message := range messages {
+		all = append(all, advice(message))
+	}
+	return all
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/control/denials"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/denial"
+	"github.com/weirhq/weir/internal/model/directory"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/quota"
 )
@@ -83,6 +84,9 @@ type blocksPage struct {
 
 func (pg *blocksPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
 	v := blocksView{Inputs: url.Values{"target": {r.Form.Get("target")}}}
+	if strings.HasPrefix(r.Form.Get("target"), directory.KeyAttribute+"=") { // a key that has leaked stays leaked
+		v.Inputs.Set("for", "ever")
+	}
 	if targets := r.Form["target"]; len(targets) > 1 {
 		v.Targets = targets
 	}
@@ -125,8 +129,11 @@ func (pg *blocksPage) act(name string, action func(context.Context, *request) (w
 			return nil
 		}
 		v := blocksView{Inputs: maps.Clone(r.PostForm)}
+		if name, _, named := strings.Cut(v.Inputs.Get("target"), "="); !named || strings.TrimSpace(name) == directory.KeyAttribute {
+			v.Inputs.Del("target") // it may be a raw API key
+		}
 		if problem == nil {
-			v = blocksView{Warnings: append([]string{notices[name]}, warnings...)}
+			v = blocksView{Warnings: append([]string{notices[name]}, advised(warnings)...)}
 		}
 		pg.render(ctx, w, r, v, problem)
 		return nil
@@ -136,6 +143,9 @@ func (pg *blocksPage) act(name string, action func(context.Context, *request) (w
 func (pg *blocksPage) blockTyped(ctx context.Context, r *request) (warnings []string, err error) {
 	attribute, value, _ := strings.Cut(r.PostForm.Get("target"), "=")
 	attribute, value = strings.TrimSpace(attribute), strings.TrimSpace(value)
+	if attribute == directory.KeyAttribute {
+		value = directory.BareKey(value)
+	}
 	if attribute == "" || value == "" {
 		return nil, invalid("subject: write a name and a value, for example ip=203.0.113.7 or customer=acme")
 	}

@@ -7,11 +7,14 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/source"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/usage"
 )
 
 // card is one policy applied to one customer.
@@ -19,7 +22,9 @@ type card struct {
 	// Policy has the numbers in force, including an override.
 	Policy   *quota.Policy
 	Customer []string
-	Matches  bool
+	// Name shows those values. KeyName is the API key among them, if a customer has or had it.
+	Name, KeyName string
+	Matches       bool
 	// Conditional says that the policy matches only with further attributes, such as a route.
 	Conditional bool
 	// Excluded says that the policy's conditions rule out this customer of the directory.
@@ -34,6 +39,10 @@ type card struct {
 	Recent   *weirv1.HotSpot
 	Override *quota.Override
 	Usage    []*weirv1.UsageEntry
+	// Decided holds an admin's included amounts, by period.
+	Decided map[string]*bill.Inclusion
+	// TopUps are those of the running period.
+	TopUps []usage.Grant
 	// Days is nil without usage in the chart's range.
 	Days *barChart
 	// Breakdown is that of the latest period, or nil.
@@ -49,6 +58,8 @@ type card struct {
 	// Inputs are the values of the forms, and Open names the one that was refused.
 	Inputs url.Values
 	Open   string
+	// user is who reads the page.
+	user policystore.Token
 }
 
 func (k *card) IsQuota() bool { return k.Policy.Algorithm == quota.Quota }
@@ -82,13 +93,16 @@ func (k *card) TopUpPending() bool {
 	return k.IsQuota() && k.Decision.GetRemaining() > k.Decision.GetLimit()+k.granted()
 }
 
-func (k *card) granted() (units int64) {
+func (k *card) granted() int64 { return k.running().GetGranted() }
+
+// running returns the reported usage of the period that the next request would count in, or nil.
+func (k *card) running() *weirv1.UsageEntry {
 	for _, e := range k.Usage {
-		if e.GetPeriod() == k.Decision.GetPeriod() {
-			units += e.GetGranted()
+		if e.GetEnd() == nil || e.GetEnd().AsTime().After(time.Now()) {
+			return e
 		}
 	}
-	return units
+	return nil
 }
 
 // Download returns the URL of this customer's usage as CSV.
@@ -105,7 +119,7 @@ func (k *card) Remedy() string {
 	case k.Decision.GetSource() == regional.ByMissingKey:
 		return "Requests pass only when they carry " + k.Decision.GetMissingKey() + "."
 	case k.Decision.GetSource() == regional.ByFailure && outage.KeptWhole(k.Policy):
-		return "Redis does not answer, so the nodes keep this limit in memory, and it is used up. Requests pass as it refills, or with a higher limit."
+		return "Redis does not answer, so the nodes keep this limit in memory, and it is used up. Requests pass as it refills, or with a higher limit." + k.whoCanRaise()
 	case k.Decision.GetSource() == regional.ByFailure:
 		return "Redis, or the region that keeps this limit, does not answer. Requests can pass when it is back."
 	case k.Decision.GetSource() == regional.ByDeadline:
@@ -113,17 +127,44 @@ func (k *card) Remedy() string {
 	case k.Decision.GetSource() == source.Unconfirmed:
 		return "The limit may not be used up: other regions did not answer in time. Requests can pass when they do."
 	case k.Decision.GetCapped():
-		return "The customer's own cap is reached. Raise or remove it to let requests through."
-	case k.IsQuota() && wait > 0:
-		return "The quota renews on " + when(time.Now().Add(wait).Round(time.Minute)) + ". A top-up or a higher limit lets requests through now."
+		return "The customer's own cap is reached. Raise or remove it to let requests through." + k.whoCan(directory.ManagerRole, "A manager can do that.")
 	case k.IsQuota():
-		return "Waiting does not help. A top-up or a higher limit lets requests through."
+		return k.quotaRemedy(wait) + k.whoCan(directory.ManagerRole, "A manager can top up.") + k.whoCanRaise()
 	case wait == 0:
-		return "Waiting does not help. A higher limit lets requests through."
+		return "Waiting does not help. A higher limit lets requests through." + k.whoCanRaise()
 	case k.Policy.Algorithm == quota.Concurrency:
-		return "All slots are in use. The next request passes when one finishes, or with a higher limit."
+		return "All slots are in use. The next request passes when one finishes, or with a higher limit." + k.whoCanRaise()
 	case wait > time.Second:
 		wait = wait.Round(time.Second)
 	}
-	return "The next request passes in " + duration(wait) + ". A reset helps once; a higher limit keeps requests passing."
+	return "The next request passes in " + duration(wait) + ". A reset helps once; a higher limit keeps requests passing." +
+		k.whoCan(policystore.Editor, "An editor or admin can reset or raise the limit.")
+}
+
+// quotaRemedy does not say which quota renews: with an overflow, the wait is the shorter one of both.
+func (k *card) quotaRemedy(wait time.Duration) string {
+	waiting := "Waiting does not help."
+	if wait > 0 {
+		waiting = "Requests pass again on " + when(time.Now().Add(wait).Round(time.Minute)) + "."
+	}
+	if wait > 0 && !k.hasPeriods() {
+		waiting = "These credits do not renew, but the quota that overflows to them does. " + waiting
+	}
+
+	if needed := k.Needed(); needed > 1 {
+		return waiting + " To let them through now, top up or raise the limit by at least " + count(needed) + "."
+	}
+	return waiting + " A top-up or a higher limit lets requests through now."
+}
+
+func (k *card) whoCanRaise() string {
+	return k.whoCan(policystore.Editor, "An editor or admin can raise the limit.")
+}
+
+// whoCan returns a further sentence for a user who lacks a role.
+func (k *card) whoCan(role, sentence string) string {
+	if k.user.May(role) {
+		return ""
+	}
+	return " " + sentence
 }

@@ -6,9 +6,12 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/paging"
 	editing "github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -26,17 +29,20 @@ type customerView struct {
 	Searched bool
 	Problem  string
 	Warnings []string
-	outlook
-	// DeniedBy names the policies that deny the request, and SomeDeniedBy those that deny it with further attributes.
-	DeniedBy, SomeDeniedBy []string
-	Cards                  []*card
-	Omitted                int
+	verdict
+	// Keys are the newest API keys of the directory's customer, and key is the one that the verdict is about, or 0.
+	Keys []keyRow
+	key  keyhash.Hash
+	// EndedKey is nil unless a stranger's API key was a customer's.
+	EndedKey *customers.NamedKey
 	// Needed names the attributes without which a policy may deny unseen.
 	Needed []string
 	// Profile is nil unless the directory knows the customer. Stranger says that it has others.
 	Profile  *profile
 	Stranger bool
-	Blocks   []namedBlock
+	// Meant is the id of the customer from whom a stranger's differs only in letter case, if any.
+	Meant  string
+	Blocks []namedBlock
 	// MissingDirectory says why the profile and the blocks are unknown.
 	MissingDirectory string
 	// Minutes is nil for a customer of the directory, unless one of their days is open.
@@ -94,6 +100,9 @@ func (pg *customerPage) render(w http.ResponseWriter, r *request, v customerView
 	if v.Profile != nil {
 		p.Title = cmp.Or(v.Profile.GetName(), v.Profile.GetId())
 	}
+	for _, k := range v.Cards {
+		k.user = r.user
+	}
 	p.status, v.Problem = explain(problem)
 	p.View = v
 	pg.layout.render(w, r, p)
@@ -107,85 +116,41 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 		return v, err
 	}
 	v.Searched = true
-	cards := pg.matchingCards(ctx, &v, policies, s)
-	arrangeCards(&v, cards)
-	pg.completeCards(ctx, v.Cards, policies, s.matched)
+
+	s, v.Keys, err = pg.judgeKeys(ctx, policies, s)
+	if err != nil {
+		return v, err
+	}
+	v.Ref = s.ref
+	v.verdict = pg.look(ctx, policies, s)
+	if s.key != nil {
+		v.key = s.key.Hash
+	}
+
+	pg.completeCards(ctx, v.Cards, policies, s)
 	if s.customer != nil {
 		offerPeriodEnds(v.Cards)
 	}
-	v.Needed = neededAttributes(policies, s.matched, cards)
-	v.BlockLink = blockLink(pg.cluster.health().withoutProxies(countedPairs(v.Cards)))
+	v.Needed = neededAttributes(policies, s.matched, v.all)
+	v.BlockLink = blockLink(pg.cluster.health().withoutProxies(blockablePairs(s, v.Cards)))
 	if missing := pg.database.try(ctx, func(ctx context.Context) error { return pg.readDirectory(ctx, &v, policies, s) }); s.namesCustomer() {
 		v.MissingDirectory = cmp.Or(v.MissingDirectory, missing)
 	}
 	return v, nil
 }
 
-// arrangeCards lists the cards that deny first, and those that only may apply last.
-func arrangeCards(v *customerView, cards map[string]*card) {
-	var denying, denyingSome, others, conditional []*card
-	for _, id := range slices.Sorted(maps.Keys(cards)) {
-		switch k := cards[id]; {
-		case k.Denies() && k.Conditional:
-			denyingSome = append(denyingSome, k)
-			v.SomeDeniedBy = append(v.SomeDeniedBy, id)
-		case k.Denies():
-			denying = append(denying, k)
-			v.DeniedBy = append(v.DeniedBy, id)
-		case k.Conditional:
-			conditional = append(conditional, k)
-		default:
-			others = append(others, k)
-		}
-	}
-	v.Cards = slices.Concat(denying, denyingSome, others, conditional)[:min(maxCards, len(cards))]
-	v.Omitted = len(cards) - len(v.Cards)
-}
-
-// matchingCards asks the regions, and returns by policy id the cards that match or may match, and the one that the reference adds.
-func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, policies *catalogue, s *subject) map[string]*card {
-	look, cards := &weirv1.LookUpRequest{Attributes: s.sent}, map[string]*card{}
-	for _, limit := range policies.index.Resolve(s.matched) {
-		if p := policies.Policy(limit.Policy.ID); limit.MissingKey == "" || p.OnMissingKey != quota.MissingSkip {
-			cards[p.ID] = &card{Policy: p, Matches: true}
-		}
-	}
-	if p := policies.Policy(s.ref.Policy); p != nil && cards[p.ID] == nil && lacks(p, s.matched) == "" {
-		cards[p.ID], look.Policy = &card{Policy: p, Excluded: s.customer != nil && len(p.Key) > 0}, p.ID
-	}
-	look.FurtherPolicies = addConditional(cards, policies, s.matched)
-	v.outlook = pg.cluster.look(ctx, look)
-	for id, d := range v.decisions {
-		// Nodes know the directory during an outage, but may be a moment behind a change of plan.
-		if p := policies.Policy(id); p != nil && cards[id] == nil && s.customer == nil {
-			cards[id] = &card{Policy: p, Matches: true}
-		}
-		if cards[id] != nil {
-			cards[id].Decision = d
-		}
-	}
-	joinOverflows(cards)
-
-	reset := subjects.NewReset(s.sent, s.matched)
-	for _, k := range cards {
-		k.Own = reset.Reaches(k.Policy)
-	}
-	return cards
-}
-
 // readDirectory adds the profile and the blocks.
 func (pg *customerPage) readDirectory(ctx context.Context, v *customerView, policies *catalogue, s *subject) (err error) {
 	blocked := s.sent
 	if s.customer != nil {
-		v.Profile, err = pg.readProfile(ctx, policies, s)
+		v.Profile, err = pg.readProfile(ctx, policies, s, v.Keys)
 		if err != nil {
 			return err
 		}
 		blocked = maps.Clone(s.matched)
 		delete(blocked, directory.KeyAttribute) // selects the blocks on all of the customer's keys
 	} else if s.namesCustomer() && s.missing == "" {
-		others, err := pg.customerAPI.Store.Search(ctx, directory.Query{Limit: 1})
-		if v.Stranger = others.Total > 0; err != nil {
+		if err := pg.readStranger(ctx, v, s); err != nil {
 			return err
 		}
 	}
@@ -194,31 +159,59 @@ func (pg *customerPage) readDirectory(ctx context.Context, v *customerView, poli
 	}
 	list, err := pg.blockAPI.ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: blocked, Limit: paging.Max})
 	for _, b := range list.GetBlocks() {
-		addBlock(v, b, s.customer)
+		addBlock(v, b, s)
 	}
 	return err
 }
 
-// addBlock lists a block, and marks the key that it is on. c is nil for a stranger.
-func addBlock(v *customerView, b *weirv1.Block, c *directory.Customer) {
-	named := namedBlock{b, b.GetValue()}
-	if c != nil && b.GetAttribute() == directory.KeyAttribute {
-		if key, has := keyBehind(c, b.GetValue()); has {
+// readStranger adds what the directory has in place of a subject whom it does not know.
+func (pg *customerPage) readStranger(ctx context.Context, v *customerView, s *subject) error {
+	if s.key != nil && s.key.Ended {
+		v.EndedKey = s.key
+	}
+
+	others, err := pg.customerAPI.Store.Search(ctx, directory.Query{Limit: 1})
+	if err != nil {
+		return err
+	}
+	v.Stranger = others.Total > 0
+
+	id := s.sent[directory.CustomerAttribute]
+	lower := strings.ToLower(id)
+	upper := strings.ToUpper(id)
+	found, err := pg.customerAPI.Store.GetMany(ctx, []string{lower, upper})
+	if meant := cmp.Or(found[lower].ID, found[upper].ID); meant != id {
+		v.Meant = meant
+	}
+	return err
+}
+
+// addBlock lists a block, and marks the key that it is on.
+func addBlock(v *customerView, b *weirv1.Block, s *subject) {
+	named := namedBlock{b, s.withKeyName(b.GetValue())}
+	if s.customer != nil && b.GetAttribute() == directory.KeyAttribute {
+		if key, has := keyBehind(s.customer, b.GetValue()); has {
 			named.Name = key.String()
 			v.Profile.markBlocked(key, b)
 		}
 	}
 
-	if len(v.Blocks) < maxShownKeys {
+	if len(v.Blocks) < directory.MaxJudgedKeys {
 		v.Blocks = append(v.Blocks, named)
 	}
 }
 
 // completeCards adds what the monitor and the database know.
-func (pg *customerPage) completeCards(ctx context.Context, cards []*card, policies *catalogue, attributes map[string]string) {
+func (pg *customerPage) completeCards(ctx context.Context, cards []*card, policies *catalogue, s *subject) {
+	attributes := s.matched
 	hot, _ := pg.monitor.hotKeys()
 	background.Parallel(cards, func(_ int, k *card) {
 		k.Customer, k.Lacks = policies.Customer(k.Policy, attributes), lacks(k.Policy, attributes)
+		k.Name = s.withKeyName(customerName(k.Customer))
+		if k.CountsByKey() && s.key != nil {
+			k.KeyName = s.key.Hash.String()
+		}
+
 		for _, spot := range hot {
 			if spot.GetDenied() > 0 && spot.GetPolicy() == k.Policy.ID && slices.Equal(spot.GetCustomer(), k.Customer) {
 				k.Recent = spot
@@ -229,11 +222,15 @@ func (pg *customerPage) completeCards(ctx context.Context, cards []*card, polici
 	})
 }
 
-// countedPairs returns the key attributes of cards that a block can name, with digests for secrets.
-func countedPairs(cards []*card) (pairs []string) {
+// blockablePairs returns the subject's API key, and then the key attributes of cards that a block can name. Secrets are digests.
+func blockablePairs(s *subject, cards []*card) (pairs []string) {
+	if key := s.sent[directory.KeyAttribute]; key != "" {
+		pairs = append(pairs, subjects.Pair(directory.KeyAttribute, s.withKeyName(keyhash.OfStored(key).String())))
+	}
+
 	for _, k := range cards {
 		for i, name := range k.Policy.Key {
-			if !subjects.IsRoute(name) {
+			if !subjects.IsRoute(name) && name != directory.KeyAttribute {
 				pairs = append(pairs, subjects.Pair(name, k.Customer[i]))
 			}
 		}
@@ -297,7 +294,7 @@ func (pg *customerPage) conclude(ctx context.Context, w http.ResponseWriter, r *
 		return err
 	}
 	if problem == nil {
-		v.Warnings = append([]string{notices[action]}, r.warnings...)
+		v.Warnings = append([]string{notices[action]}, advised(r.warnings)...)
 	} else {
 		keepInputs(&v)
 	}

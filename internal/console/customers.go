@@ -69,6 +69,14 @@ type customersView struct {
 	After, Missing string
 }
 
+// Shown returns the search for its field. One that has found nobody may be an API key.
+func (v customersView) Shown() string {
+	if len(v.Rows) == 0 {
+		return ""
+	}
+	return v.Search
+}
+
 // customerRow is a customer without secret values and ended keys.
 type customerRow struct {
 	directory.Customer

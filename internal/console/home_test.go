@@ -13,10 +13,10 @@ func TestAHomeIsSuggestedForUsageInOneRegion(t *testing.T) {
 	onStoreFailure := quota.Closed
 	suggest := func(parts int, regions map[string]int64) string {
 		key := []string{"customer"}
-		return customerView{Profile: &profile{}, Cards: []*card{
+		return customerView{Profile: &profile{}, verdict: verdict{Cards: []*card{
 			{Matches: true, Policy: &quota.Policy{Key: key, OnStoreFailure: onStoreFailure}, Decision: &weirv1.Decision{Parts: make([]*weirv1.RegionPart, parts)}},
 			{Matches: true, Policy: &quota.Policy{Key: key, Algorithm: quota.Quota}, Usage: []*weirv1.UsageEntry{{Regions: regions}}},
-		}}.SuggestedHome()
+		}}}.SuggestedHome()
 	}
 	assert.Equal(t, "eu", suggest(3, map[string]int64{"eu": 960, "us": 40}))
 	assert.Empty(t, suggest(3, map[string]int64{"eu": 900, "us": 100}))

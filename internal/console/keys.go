@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -28,7 +27,7 @@ func customerByID(id string) reference {
 
 // addKey adds the submitted key, or generates one.
 func (pa *profileActions) addKey(ctx context.Context, w http.ResponseWriter, r *request) error {
-	given := strings.TrimSpace(r.PostForm.Get("apiKey"))
+	given := directory.BareKey(r.PostForm.Get("apiKey"))
 	key := cmp.Or(given, directory.NewKey())
 	customer, err := pa.submittedCustomer(ctx, r)
 	var added *weirv1.AddCustomerKeyResponse
@@ -40,7 +39,7 @@ func (pa *profileActions) addKey(ctx context.Context, w http.ResponseWriter, r *
 	if err != nil || given != "" {
 		return pa.conclude(ctx, w, r, "add-key", err)
 	}
-	pa.layout.render(w, r, newKeyView{ID: customer.ID, Key: key, Warnings: added.GetWarnings()}.page())
+	pa.layout.render(w, r, newKeyView{ID: customer.ID, Key: key, Warnings: advised(added.GetWarnings())}.page())
 	return nil
 }
 

@@ -275,20 +275,6 @@ func confirmed(unconfirmed []string, err error) error {
 	return err
 }
 
-func (la *limitActions) grant(ctx context.Context, r *request, t target) error {
-	units, err := r.number("amount")
-	if err != nil {
-		return err
-	}
-	a, err := la.usageAPI.Grant(ctx, &weirv1.GrantRequest{
-		Id: r.PostForm.Get("grant"), Policy: t.policy.ID, Attributes: t.attributes(), Amount: units, Message: r.PostForm.Get("message"),
-	})
-	if pending := a.GetPendingRegions(); len(pending) > 0 {
-		return fmt.Errorf("%w: the top-up is saved, but %s did not answer and will receive it later", quota.ErrUnavailable, some(pending))
-	}
-	return err
-}
-
 func (la *limitActions) reset(ctx context.Context, r *request, t target) error {
 	nodes := la.cluster.candidates()
 	if len(nodes) == 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/node/lookup"
@@ -94,7 +95,7 @@ func newLookupForm(policies *catalogue, s *subject) (f lookupForm) {
 		if policies.Uses[name] == 0 {
 			f.Hidden = append(f.Hidden, name+" (no policy uses it)")
 		} else if !policies.Public(name) {
-			f.Hidden = append(f.Hidden, name+" "+policies.Customer(&quota.Policy{Key: []string{name}}, attributes)[0])
+			f.Hidden = append(f.Hidden, name+" "+s.withKeyName(policies.Customer(&quota.Policy{Key: []string{name}}, attributes)[0]))
 		}
 	}
 	return f
@@ -110,7 +111,16 @@ type lookupPage struct {
 
 // submit receives the form by POST, so that secrets are sealed before they reach a URL.
 func (pg *lookupPage) submit(ctx context.Context, w http.ResponseWriter, r *request) error {
-	return pg.redirectToCustomer(ctx, w, r, r.PostForm)
+	if !r.PostForm.Has("search") {
+		return pg.redirectToCustomer(ctx, w, r, r.PostForm)
+	}
+
+	// A search that found no customer is repeated in the field that its button names.
+	text, err := pg.sealer.searchIn(r.PostForm)
+	if err != nil {
+		return err
+	}
+	return pg.redirectToCustomer(ctx, w, r, url.Values{r.PostForm.Get("field"): {text.Search}})
 }
 
 // redirectToCustomer leads to the page for a look-up form, or shows the form with its problem.
@@ -120,7 +130,7 @@ func (pg *lookupPage) redirectToCustomer(ctx context.Context, w http.ResponseWri
 	attributes, policy, err := pg.submittedAttributes(ctx, form)
 	if err != nil {
 		v := customerView{Form: newLookupForm(policies, &subject{ref: ref})}
-		v.Form.Other = form.Get("other")
+		v.Form.Other = publicLines(policies, form.Get("other"))
 		pg.customerPage.render(w, r, v, err)
 		return nil
 	}
@@ -130,6 +140,14 @@ func (pg *lookupPage) redirectToCustomer(ctx context.Context, w http.ResponseWri
 	}
 	redirect(w, ref.Link("customer"))
 	return nil
+}
+
+// publicLines keeps the lines of a refused form that cannot hold a secret.
+func publicLines(policies *catalogue, text string) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		return !policies.Public(strings.TrimSpace(name))
+	}), "\n")
 }
 
 // submittedAttributes also returns the policy that a pasted Redis key belongs to.
@@ -171,10 +189,14 @@ func typedAttributes(form url.Values) (typed map[string]string, unnamed []string
 	for name, value := range typed {
 		typed[name] = strings.TrimSpace(value)
 	}
+
+	key := strings.TrimSpace(form.Get("key"))
 	for i, line := range strings.Split(form.Get("other"), "\n") {
 		line = strings.TrimSpace(line)
 		switch name, value, named := strings.Cut(line, "="); {
 		case line == "":
+		case key == "" && directory.BareKey(line) != line:
+			key = line
 		case !named || naming.IsIdentifier(line):
 			unnamed = append(unnamed, line)
 		case name == "":
@@ -183,9 +205,10 @@ func typedAttributes(form url.Values) (typed map[string]string, unnamed []string
 			typed[strings.TrimSpace(name)] = strings.TrimSpace(value)
 		}
 	}
-	if key := strings.TrimSpace(form.Get("key")); key != "" {
+
+	if key != "" {
 		if !form.Has("verbatim") && !naming.IsIdentifier(key) {
-			key = headers.HashAPIKey(key)
+			key = headers.HashAPIKey(directory.BareKey(key))
 		}
 		typed[directory.KeyAttribute] = key
 	}
@@ -200,8 +223,9 @@ func (pg *lookupPage) explainSubject(ctx context.Context, w http.ResponseWriter,
 	if err != nil && !errors.Is(err, quota.ErrNotFound) && !errors.Is(err, quota.ErrUnavailable) {
 		return err
 	}
+	hasKey := pg.revealEndedKey(ctx, attributes)
 	maps.DeleteFunc(attributes, func(_, value string) bool { return quota.IsDigest(value) })
-	if err != nil && attributes[directory.CustomerAttribute] == "" {
+	if err != nil && !hasKey && attributes[directory.CustomerAttribute] == "" {
 		redirect(w, ref.Link("denials", "by", "minute", "unknown", "true"))
 		return nil
 	}
@@ -217,4 +241,23 @@ func (pg *lookupPage) explainSubject(ctx context.Context, w http.ResponseWriter,
 	}
 	redirect(w, ref.Link("customer", "day", r.Form.Get("day")))
 	return nil
+}
+
+// revealEndedKey replaces the digest of an API key that a customer once had, and reports whether it did.
+// It leaves that of a subject with a customer, whom an unknown key would make a stranger.
+func (pg *lookupPage) revealEndedKey(ctx context.Context, attributes map[string]string) (revealed bool) {
+	digest, isDigest := keyhash.ParseDigest(attributes[directory.KeyAttribute])
+	if !isDigest || attributes[directory.CustomerAttribute] != "" {
+		return false
+	}
+
+	pg.database.try(ctx, func(ctx context.Context) error {
+		named, err := pg.customerPage.customerAPI.Store.NameKeys(ctx, []keyhash.Hash{digest})
+		if key, found := named[digest]; found {
+			attributes[directory.KeyAttribute] = key.Hash.Hex()
+			revealed = true
+		}
+		return err
+	})
+	return revealed
 }

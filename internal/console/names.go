@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -69,25 +68,45 @@ func (l *linker) linkAccount(policies *catalogue, policy, meter string, customer
 func (l *linker) addNames(ctx context.Context, links []*customerLink) {
 	l.database.try(ctx, func(ctx context.Context) error {
 		var ids []string
+		var digests []keyhash.Hash
 		for _, who := range links {
 			ids = append(ids, who.id)
+			if hash, isKey := keyhash.ParseDigest(who.digest); isKey {
+				digests = append(digests, hash)
+			}
 		}
+
+		keys, err := l.customerStore.NameKeys(ctx, digests)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			ids = append(ids, key.Customer)
+		}
+
 		known, err := l.customerStore.GetMany(ctx, ids)
 		for _, who := range links {
-			customer, found := known[who.id]
-			if hash, isKey := keyhash.ParseDigest(who.digest); isKey && !found && err == nil {
-				customer, _, err = l.customerStore.Owner(ctx, hash)
-				if errors.Is(err, quota.ErrNotFound) {
-					err = nil
-				}
-			}
-			who.Owner, who.Name = customer.ID, cmp.Or(customer.Name, customer.ID)
-			if key, has := keyBehind(&customer, who.digest); has {
-				who.Key = strings.ReplaceAll(who.Key, who.digest, key.String())
-			}
+			who.name(known, keys)
 		}
 		return err
 	})
+}
+
+// name gives the link its owner, and its API key the name under which they list it.
+func (who *customerLink) name(known map[string]directory.Customer, keys map[keyhash.Hash]customers.NamedKey) {
+	hash, _ := keyhash.ParseDigest(who.digest)
+	key, named := keys[hash]
+	who.Owner = cmp.Or(known[who.id].ID, key.Customer)
+	who.Name = cmp.Or(known[who.Owner].Name, who.Owner)
+	if !named {
+		return
+	}
+
+	name := key.Hash.String()
+	if key.Ended {
+		name += " (ended)"
+	}
+	who.Key = strings.ReplaceAll(who.Key, who.digest, name)
 }
 
 // keyBehind returns the API key hash, as a customer's page lists it, for which a stored digest stands.

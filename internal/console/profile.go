@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"maps"
 	"net/url"
 	"slices"
 	"time"
@@ -12,10 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
-const (
-	planAttribute = "plan"
-	maxShownKeys  = 20
-)
+const planAttribute = "plan"
 
 // profile is what a customer's page shows of the directory.
 type profile struct {
@@ -26,6 +22,8 @@ type profile struct {
 	Warnings []string
 	Keys     []keyRow
 	MoreKeys int
+	// ByKey says that the customer was looked up by an API key.
+	ByKey bool
 	// Plans are those that policies name.
 	Plans   []string
 	Denials denialsView
@@ -37,21 +35,12 @@ type profile struct {
 
 type fact struct{ Label, Value string }
 
-type keyRow struct {
-	directory.Key
-	// Link leads to the limits of this key. It is empty when no policy uses keys, or when the page shows them.
-	Link  string
-	Shown bool
-	// Block is nil unless the key itself is blocked.
-	Block *weirv1.Block
-}
-
-func (pg *customerPage) readProfile(ctx context.Context, policies *catalogue, s *subject) (*profile, error) {
+func (pg *customerPage) readProfile(ctx context.Context, policies *catalogue, s *subject, keys []keyRow) (*profile, error) {
 	stored, err := pg.customerAPI.GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: s.customer.ID})
 	if err != nil {
 		return nil, err
 	}
-	p := &profile{Customer: stored.GetCustomer(), Warnings: stored.GetWarnings(), Plans: policies.suggestions[planAttribute]}
+	p := &profile{Customer: stored.GetCustomer(), Warnings: advised(stored.GetWarnings()), Plans: policies.suggestions[planAttribute]}
 	p.Attributes = policies.secrets.Hide(s.customer.Attributes) // also from editors
 	p.Terms = termsOf(policies, s.customer, stored.GetStatus())
 	for _, f := range directory.Fields {
@@ -59,38 +48,21 @@ func (pg *customerPage) readProfile(ctx context.Context, policies *catalogue, s 
 			p.Facts = append(p.Facts, fact{f.Label, f.Text(&s.customer.Details)})
 		}
 	}
+
 	p.Inputs = url.Values{"for": {"1h"}}
+	p.ByKey = s.byKey && s.key != nil
+	if p.ByKey { // as after a leak
+		p.Inputs = url.Values{"key": {s.key.Hash.String()}, "for": {"ever"}}
+	}
 	if !policies.secrets.Has(planAttribute) {
 		p.Inputs.Set("plan", s.customer.Attributes[planAttribute])
 	}
-	keys := s.customer.KeysAt(time.Now())
-	slices.Reverse(keys)
-	p.MoreKeys = max(0, len(keys)-maxShownKeys)
-	for _, key := range keys[:len(keys)-p.MoreKeys] {
-		row, err := pg.keyRow(policies, s, key)
-		if err != nil {
-			return nil, err
-		}
-		p.Keys = append(p.Keys, row)
-	}
+	p.Keys = keys
+	p.MoreKeys = max(0, len(s.customer.KeysAt(time.Now()))-len(keys))
+
 	denied, err := pg.denialAPI.ListDenials(ctx, &weirv1.ListDenialsRequest{Customer: s.customer.ID})
 	p.Denials = newDenialsView(denied, s.ref, time.Now())
 	return p, err
-}
-
-func (pg *customerPage) keyRow(policies *catalogue, s *subject, key directory.Key) (keyRow, error) {
-	row, sent := keyRow{Key: key}, s.sent[directory.KeyAttribute]
-	if policies.Uses[directory.KeyAttribute] == 0 {
-		return row, nil
-	}
-	if row.Shown = sent == key.Hash.Hex() || keyhash.Of(sent) == key.Hash; row.Shown {
-		return row, nil
-	}
-	attributes := maps.Clone(s.sent)
-	attributes[directory.KeyAttribute] = key.Hash.Hex()
-	ref, err := pg.sealer.referenceFor(policies, attributes, s.ref.Policy)
-	row.Link = ref.Link("customer")
-	return row, err
 }
 
 func (p *profile) markBlocked(key keyhash.Hash, b *weirv1.Block) {

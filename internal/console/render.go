@@ -93,6 +93,7 @@ var notices = map[string]string{
 	"override": "The override is saved.",
 	"remove":   "The override is removed.",
 	"grant":    "The top-up is added.",
+	"withdraw": "The top-up is withdrawn.",
 	"reset":    "The limit is reset.",
 	"plan":     "The plan is changed.",
 	"block":    "The block is set.",
@@ -108,6 +109,7 @@ var notices = map[string]string{
 
 	"bill-planned": "The row is billed by the plan.",
 	"bill-kept":    "The row keeps its bill.",
+	"bill-amount":  "The row includes the amount that you entered.",
 
 	"sign-up":    "The customer is added.",
 	"add-key":    "The key is added.",

@@ -107,6 +107,7 @@ func (w *wiring) routeCustomers(rt *router) {
 	rt.post("customer/override", api.PolicyServiceSetOverrideProcedure, limit.act("override", limit.override))
 	rt.post("customer/remove", api.PolicyServiceSetOverrideProcedure, limit.act("remove", limit.removeOverride))
 	rt.post("customer/grant", api.UsageServiceGrantProcedure, limit.act("grant", limit.grant))
+	rt.post("customer/withdraw", api.GrantServiceWithdrawGrantProcedure, limit.act("withdraw", limit.withdraw))
 	rt.post("customer/reset", api.LimiterServiceResetProcedure, limit.act("reset", limit.reset))
 
 	profile := &profileActions{

@@ -50,7 +50,7 @@ func (pg *signUpPage) submit(ctx context.Context, w http.ResponseWriter, r *requ
 	case err != nil:
 		pg.render(ctx, w, r, err)
 	case created.GetApiKey() != "":
-		pg.layout.render(w, r, newKeyView{ID: id, Key: created.GetApiKey(), Warnings: created.GetWarnings()}.page())
+		pg.layout.render(w, r, newKeyView{ID: id, Key: created.GetApiKey(), Warnings: advised(created.GetWarnings())}.page())
 	default:
 		redirect(w, customerByID(id).Link("customer", "done", "sign-up"))
 	}
@@ -77,7 +77,7 @@ func (pg *signUpPage) createCustomer(ctx context.Context, form url.Values) (*wei
 	}
 	req := &weirv1.CreateCustomerRequest{
 		Customer:    wire.EditMessage(&e),
-		GenerateKey: field("keys") == "generate", ApiKey: field("key"), Message: form.Get("message"),
+		GenerateKey: field("keys") == "generate", ApiKey: directory.BareKey(form.Get("key")), Message: form.Get("message"),
 	}
 	if given := field("keys") == "given"; given != (req.GetApiKey() != "") {
 		return nil, invalid(`key: to add a key of your own, choose "Use the key below" and enter it`)

@@ -2,8 +2,11 @@ package console
 
 import (
 	"context"
+	"maps"
+	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -19,6 +22,27 @@ type subject struct {
 	customer *directory.Customer
 	// missing says why the directory could not be asked.
 	missing string
+	// key is nil unless a customer has or had the API key in sent.
+	key *customers.NamedKey
+	// byKey says that the reference names an API key and no customer.
+	byKey bool
+}
+
+// sentHash returns the API key hash of the key in sent, which may be raw, or sealed as in an override.
+func (s *subject) sentHash() keyhash.Hash {
+	sent := s.sent[directory.KeyAttribute]
+	if hash, hashed := keyhash.ParseHex(sent); hashed {
+		return hash
+	}
+	return keyhash.OfStored(sent)
+}
+
+// withKeyName replaces the digest that reports have for the subject's API key with the name that its customer lists.
+func (s *subject) withKeyName(text string) string {
+	if s.key == nil {
+		return text
+	}
+	return strings.ReplaceAll(text, s.key.Hash.Rehashed().String(), s.key.Hash.String())
 }
 
 // namesCustomer reports whether a node would look the request up in the directory.
@@ -40,22 +64,45 @@ func (f *subjectFinder) find(ctx context.Context, policies *catalogue, ref refer
 	if err != nil {
 		return &subject{ref: ref}, err
 	}
-	s := &subject{ref: ref, sent: sent}
+	s := &subject{ref: ref, sent: sent, byKey: sent[directory.KeyAttribute] != "" && sent[directory.CustomerAttribute] == ""}
 	if s.namesCustomer() {
-		s.missing = f.database.try(ctx, func(ctx context.Context) (err error) {
-			s.customer, err = f.findCustomer(ctx, sent)
-			return err
-		})
-	}
-	// Without a key, a limit per key would show the balance of the requests that have none.
-	if s.customer != nil && sent[directory.KeyAttribute] == "" && policies.Uses[directory.KeyAttribute] > 0 {
-		if keys := s.customer.KeysAt(time.Now()); len(keys) > 0 {
-			sent[directory.KeyAttribute] = keys[len(keys)-1].Hash.Hex()
-			s.ref, err = f.sealer.referenceFor(policies, sent, ref.Policy)
-		}
+		s.missing = f.database.try(ctx, func(ctx context.Context) error { return f.identify(ctx, s) })
 	}
 	s.matched = lookup.With(sent, s.customer)
-	return s, err
+
+	// Without a key, a limit per key would show the balance of the requests that have none.
+	if s.customer != nil && sent[directory.KeyAttribute] == "" && policies.Uses[directory.KeyAttribute] > 0 {
+		if keys := s.customer.KeysAt(time.Now()); len(keys) == 1 {
+			return f.withKey(policies, s, keys[0].Hash)
+		}
+	}
+	return s, nil
+}
+
+// withKey returns a customer's subject for another of their API keys.
+func (f *subjectFinder) withKey(policies *catalogue, s *subject, key keyhash.Hash) (_ *subject, err error) {
+	other := &subject{sent: maps.Clone(s.sent), customer: s.customer, key: &customers.NamedKey{Hash: key, Customer: s.customer.ID}}
+	other.sent[directory.CustomerAttribute] = s.customer.ID
+	other.sent[directory.KeyAttribute] = key.Hex()
+	other.matched = lookup.With(other.sent, s.customer)
+
+	other.ref, err = f.sealer.referenceFor(policies, other.sent, s.ref.Policy)
+	return other, err
+}
+
+// identify gives a subject their customer, and their API key its name.
+func (f *subjectFinder) identify(ctx context.Context, s *subject) (err error) {
+	s.customer, err = f.findCustomer(ctx, s.sent)
+	if err != nil || s.sent[directory.KeyAttribute] == "" {
+		return err
+	}
+
+	hash := s.sentHash()
+	named, err := f.customerStore.NameKeys(ctx, []keyhash.Hash{hash})
+	if key, found := named[hash]; found {
+		s.key = &key
+	}
+	return err
 }
 
 // findCustomer returns nil for a stranger.

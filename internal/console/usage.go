@@ -8,10 +8,13 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/bill"
 	"github.com/weirhq/weir/internal/control/naming"
 	editing "github.com/weirhq/weir/internal/control/policies"
 	services "github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
 )
 
 const usagePeriods = 13
@@ -25,7 +28,58 @@ func (k *card) readUsage(ctx context.Context, usageAPI services.Usage, meter str
 	a, err := usageAPI.GetUsage(ctx, &weirv1.GetUsageRequest{Meter: meter, Customer: customer, PageSize: max(usagePeriods, chartPeriods[p.Period]), Daily: true})
 	entries := a.GetEntries()
 	k.Usage, k.Days = entries[:min(usagePeriods, len(entries))], usageByDay(entries, time.Now(), cmp.Or(p.Unit, "requests"))
-	return cmp.Or(err, k.readBreakdown(ctx, usageAPI))
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+
+	if err := k.readDecisions(ctx, usageAPI.Ledger, usage.Filter{Meter: meter, Customer: customer}); err != nil {
+		return err
+	}
+	return k.readBreakdown(ctx, usageAPI)
+}
+
+// readDecisions adds what people have decided about the periods: included amounts, and the running one's top-ups.
+func (k *card) readDecisions(ctx context.Context, ledger *usage.Ledger, f usage.Filter) error {
+	page, err := ledger.History(ctx, f, usage.PageRequest{Size: usagePeriods})
+	if err != nil {
+		return err
+	}
+
+	k.Decided = map[string]*bill.Inclusion{}
+	for _, e := range page.Entries {
+		k.Decided[e.Account.Period] = e.Inclusion
+		if e.Account.Period == k.running().GetPeriod() && e.Record.NetGranted() > 0 {
+			k.TopUps, err = ledger.Withdrawable(ctx, e.Account.Key)
+		}
+	}
+	return err
+}
+
+// periodRow is one bill in the table of a card's periods.
+type periodRow struct {
+	*weirv1.UsageEntry
+	// Decided is nil unless an admin has set the included amount.
+	Decided *bill.Inclusion
+	// Link opens the bill for an admin. It is empty for other users.
+	Link string
+}
+
+// Periods lists the newest first.
+func (k *card) Periods() (rows []periodRow) {
+	for _, e := range k.Usage {
+		row := periodRow{UsageEntry: e, Decided: k.Decided[e.GetPeriod()]}
+		if k.user.May(policystore.Admin) && len(e.GetCustomer()) > 0 {
+			row.Link = billFilter{e.GetMeter(), e.GetPeriod(), e.GetCustomer()}.Link("")
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// ShowsIncluded reports whether the overage cannot be understood without the included amount.
+func (r periodRow) ShowsIncluded() bool {
+	isLimit := r.GetIncluded() == r.GetLimit() && (r.Included == nil) == (r.Limit == nil)
+	return r.GetOverage() > 0 || r.Decided != nil || !isLimit
 }
 
 type usageView struct {
@@ -46,7 +100,8 @@ type usagePage struct {
 
 // show redirects to the customer's limits if a sample or the directory holds the value itself.
 func (pg *usagePage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
-	k, meter := &card{Customer: r.Form["customer"]}, r.Form.Get("meter")
+	k := &card{Customer: r.Form["customer"], user: r.user}
+	meter := r.Form.Get("meter")
 	policies := pg.database.catalogue(ctx)
 	hot, _ := pg.monitor.hotKeys()
 	for _, spot := range hot {

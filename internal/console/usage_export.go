@@ -92,6 +92,7 @@ func (pg *usageExportPage) download(ctx context.Context, w http.ResponseWriter, 
 		return err
 	})
 	if err != nil || f.InDoubt() {
+		f.Warnings = advised(f.Warnings)
 		var status int
 		status, f.Problem = explain(err)
 		pg.render(w, r, status, f)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -20,15 +21,42 @@ import (
 var errBillChanged = fmt.Errorf("%w: your decision was not saved, because the bill changed or was decided after you opened the page. "+
 	"If it is still listed below, choose again", quota.ErrConflict)
 
-type reviewView struct {
-	Meters        []string
+// billFilter selects the bills to review or, with a Customer, one bill of any kind.
+type billFilter struct {
 	Meter, Period string
-	Problem       string
-	Rows          []reviewRow
+	Customer      []string
+}
+
+func billFilterIn(query url.Values) billFilter {
+	return billFilter{query.Get("meter"), strings.TrimSpace(query.Get("period")), query["customer"]}
+}
+
+// Link returns the URL of the selected bills, with a notice unless done is empty.
+func (f billFilter) Link(done string) string {
+	target := link("usage-review", "meter", f.Meter, "period", f.Period, "done", done)
+	if len(f.Customer) > 0 {
+		target += "&" + url.Values{"customer": f.Customer}.Encode()
+	}
+	return target
+}
+
+type reviewView struct {
+	billFilter
+	Meters  []string
+	Problem string
+	Rows    []reviewRow
 	// Unlisted counts the rows beyond Rows.
 	Unlisted int64
 	// CanDecide offers the buttons.
 	CanDecide bool
+}
+
+// Title heads the page.
+func (v reviewView) Title() string {
+	if len(v.Customer) > 0 {
+		return "Change a bill"
+	}
+	return "Bills to review"
 }
 
 type reviewRow struct {
@@ -49,7 +77,7 @@ type decisionButton struct {
 func (r reviewRow) Buttons() (buttons []decisionButton) {
 	add := func(choice, label string, after *bill.Row) {
 		if after != nil {
-			buttons = append(buttons, decisionButton{choice, label, after.Overage(), !after.Ended(time.Now()), agreedTerms(after)})
+			buttons = append(buttons, decisionButton{choice, label, after.Overage(), !after.Ended(time.Now()), agreedTerms(r.Verdict, after)})
 		}
 	}
 
@@ -59,11 +87,30 @@ func (r reviewRow) Buttons() (buttons []decisionButton) {
 	return buttons
 }
 
-// agreedTerms is what an admin agrees to with a button. It has no overage while the period runs, since
-// a busy customer's row would change before every click.
-func agreedTerms(after *bill.Row) string {
+// ByPlan is the amount in the column Planned. For a row that needs no review, Suggested is only what it has now.
+func (r reviewRow) ByPlan() quota.Amount {
+	if planned := r.Choices().Planned; planned != nil && !r.ToReview() {
+		return planned.Included()
+	}
+	return r.Suggested
+}
+
+// OverageByPlan is the overage beyond ByPlan.
+func (r reviewRow) OverageByPlan() int64 {
+	if planned := r.Choices().Planned; planned != nil && !r.ToReview() {
+		return planned.Overage()
+	}
+	return r.SuggestedOverage()
+}
+
+// agreedTerms is what an admin agrees to with a button, and which decision they have seen. It has no overage
+// while the period runs, since a busy customer's row would change before every click.
+func agreedTerms(before *bill.Verdict, after *bill.Row) string {
 	included := after.Included()
-	terms := fmt.Sprintf("%d,%t", included.Limit, included.Unlimited)
+	terms := fmt.Sprintf("%d,%t,%t", included.Limit, included.Unlimited, before.ToReview())
+	if before.Inclusion != nil {
+		terms += fmt.Sprintf(",at%d", before.Inclusion.At.UnixMicro())
+	}
 	if after.Ended(time.Now()) {
 		terms += fmt.Sprintf(",%d", after.Overage())
 	}
@@ -86,8 +133,7 @@ func (pg *usageReviewPage) show(ctx context.Context, w http.ResponseWriter, r *r
 // render lists the rows that the URL selects. refusal is nil, or says why a decision was not taken.
 func (pg *usageReviewPage) render(ctx context.Context, w http.ResponseWriter, r *request, refusal error) {
 	policies := pg.database.catalogue(ctx)
-	filter := r.URL.Query()
-	v := reviewView{Meter: filter.Get("meter"), Period: strings.TrimSpace(filter.Get("period")), CanDecide: r.user.May(policystore.Admin)}
+	v := reviewView{billFilter: billFilterIn(r.URL.Query()), CanDecide: r.user.May(policystore.Admin)}
 	meters := bill.QuotasByMeter(policies.Set)
 	if v.Meter != "" { // usage outlives its policies
 		meters[v.Meter] = nil
@@ -99,29 +145,20 @@ func (pg *usageReviewPage) render(ctx context.Context, w http.ResponseWriter, r 
 	if status == http.StatusServiceUnavailable { // as on other pages, an outage is only shown
 		status = http.StatusOK
 	}
-	pg.layout.render(w, r, page{template: "usage-review", status: status, Title: "Bills to review", Section: "Customers", View: v})
+	pg.layout.render(w, r, page{template: "usage-review", status: status, Title: v.Title(), Section: "Customers", View: v})
 }
 
-// decide bills one row by its plan, or keeps its bill. The form names the row, and the URL holds the list's filter.
+// decide bills one row by its plan or by an amount, or keeps its bill. The form names the row, and the URL holds the page's filter.
 func (pg *usageReviewPage) decide(ctx context.Context, w http.ResponseWriter, r *request) error {
 	if err := pg.database.outage(); err != nil {
 		return err
 	}
-
-	form := r.PostForm
-	choice := form.Get("choice")
-	decision := &weirv1.SetIncludedRequest{
-		Meter: form.Get("meter"), Period: form.Get("period"), Customer: form["customer"],
-		Planned: choice == "planned", Keep: choice == "kept", Message: form.Get("message"),
-	}
-	if !decision.GetPlanned() && !decision.GetKeep() {
-		return invalid("choice: must be planned or kept; use one of the row's buttons")
-	}
-	if len(decision.GetCustomer()) == 0 || decision.GetPeriod() == "" { // the call would select other rows
-		return invalid("customer and period: both are required; use one of the row's buttons")
+	decision, err := submittedDecision(r)
+	if err != nil {
+		return err
 	}
 
-	current, err := pg.stillOffers(ctx, decision, form.Get(choice))
+	current, err := pg.stillOffers(ctx, decision, r.PostForm)
 	if err != nil {
 		return err
 	}
@@ -133,25 +170,70 @@ func (pg *usageReviewPage) decide(ctx context.Context, w http.ResponseWriter, r 
 		return err
 	}
 
-	filter := r.URL.Query()
-	redirect(w, link("usage-review", "meter", filter.Get("meter"), "period", filter.Get("period"), "done", "bill-"+choice))
+	redirect(w, billFilterIn(r.URL.Query()).Link("bill-"+r.PostForm.Get("choice")))
 	return nil
 }
 
-// stillOffers reports whether a row is still to review, and a decision has the terms of its button.
-func (pg *usageReviewPage) stillOffers(ctx context.Context, d *weirv1.SetIncludedRequest, terms string) (offers bool, err error) {
-	trial := bill.Correction{Meter: d.GetMeter(), Period: d.GetPeriod(), Customer: d.GetCustomer(), Planned: d.GetPlanned(), Keep: d.GetKeep(), DryRun: true}
+func submittedDecision(r *request) (*weirv1.SetIncludedRequest, error) {
+	form := r.PostForm
+	decision := &weirv1.SetIncludedRequest{Meter: form.Get("meter"), Period: form.Get("period"), Customer: form["customer"], Message: form.Get("message")}
+	if len(decision.GetCustomer()) == 0 || decision.GetPeriod() == "" { // the call would select other rows
+		return nil, invalid("customer and period: both are required; use one of the row's buttons")
+	}
+
+	switch form.Get("choice") {
+	case "planned":
+		decision.Planned = true
+	case "kept":
+		decision.Keep = true
+	case "amount":
+		amount, err := r.number("included")
+		decision.Amount = &amount
+		return decision, err
+	default:
+		return nil, invalid("choice: must be planned, kept or amount; use one of the row's buttons")
+	}
+
+	if form.Get("included") != "" {
+		return nil, invalid(`included: is only for "Include this amount"; press that button, or empty the field`)
+	}
+	return decision, nil
+}
+
+// stillOffers reports whether a decision has the terms of its button. An amount has those of Keep: the bill as it was shown.
+func (pg *usageReviewPage) stillOffers(ctx context.Context, d *weirv1.SetIncludedRequest, form url.Values) (offers bool, err error) {
+	terms := form.Get("kept")
+	if d.GetPlanned() {
+		terms = form.Get("planned")
+	}
+
+	trial := bill.Correction{Meter: d.GetMeter(), Period: d.GetPeriod(), Customer: d.GetCustomer(), Planned: d.GetPlanned(), Keep: !d.GetPlanned(), DryRun: true}
 	_, err = pg.usageAPI.Ledger.Bills().Include(ctx, trial, func(before *bill.Verdict, after *bill.Row) {
-		offers = offers || (before.ToReview() && agreedTerms(after) == terms)
+		offers = offers || agreedTerms(before, after) == terms
 	})
 	return offers, err
+}
+
+// find returns the rows that a filter selects, and with an error those that it has found.
+func (pg *usageReviewPage) find(ctx context.Context, f billFilter) (found bill.Review, err error) {
+	bills := pg.usageAPI.Ledger.Bills()
+	if len(f.Customer) == 0 {
+		return bills.Review(ctx, f.Meter, f.Period)
+	}
+
+	trial := bill.Correction{Meter: f.Meter, Period: f.Period, Customer: f.Customer, Keep: true, DryRun: true}
+	_, err = bills.Include(ctx, trial, func(row *bill.Verdict, _ *bill.Row) {
+		found.Rows = append(found.Rows, row)
+		found.Count++
+	})
+	return found, err
 }
 
 func (pg *usageReviewPage) read(ctx context.Context, policies *catalogue, v *reviewView) error {
 	if err := pg.database.outage(); err != nil {
 		return err
 	}
-	review, err := pg.usageAPI.Ledger.Bills().Review(ctx, v.Meter, v.Period)
+	review, err := pg.find(ctx, v.billFilter)
 	if err != nil && ctx.Err() == nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func TestTheConsoleListsTheBillsToReview(t *testing.T) {
 	assert.NotContains(t, listed, "bolt")
 	assert.Contains(t, get(t, c, "usage?meter=calls&customer=%3Cb%3Eacme").Body.String(), "billing by the plan gives an overage of 234")
 
-	mistyped := get(t, c, "usage-review?period=2026-12")
+	mistyped := get(t, c, "usage-review?period=2026-13")
 	assert.Equal(t, http.StatusBadRequest, mistyped.Code)
 	assert.Contains(t, mistyped.Body.String(), "is not a period label")
 }

@@ -639,6 +639,9 @@ type GetCustomerRequest struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// With overrides also lists the customer's overrides.
 	WithOverrides bool `protobuf:"varint,2,opt,name=with_overrides,json=withOverrides,proto3" json:"with_overrides,omitempty"`
+	// Name key takes id for the digest of a key, which may have been revoked or have expired. The answer then has
+	// only usage_keys, with that key.
+	NameKey       bool `protobuf:"varint,3,opt,name=name_key,json=nameKey,proto3" json:"name_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -683,6 +686,13 @@ func (x *GetCustomerRequest) GetId() string {
 func (x *GetCustomerRequest) GetWithOverrides() bool {
 	if x != nil {
 		return x.WithOverrides
+	}
+	return false
+}
+
+func (x *GetCustomerRequest) GetNameKey() bool {
+	if x != nil {
+		return x.NameKey
 	}
 	return false
 }
@@ -1922,10 +1932,11 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x06at_cap\x18\x06 \x03(\tR\x05atCap\"6\n" +
 	"\x0eCustomerPolicy\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05meter\x18\x02 \x01(\tR\x05meter\"K\n" +
+	"\x05meter\x18\x02 \x01(\tR\x05meter\"f\n" +
 	"\x12GetCustomerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
-	"\x0ewith_overrides\x18\x02 \x01(\bR\rwithOverrides\"\xed\x02\n" +
+	"\x0ewith_overrides\x18\x02 \x01(\bR\rwithOverrides\x12\x19\n" +
+	"\bname_key\x18\x03 \x01(\bR\anameKey\"\xed\x02\n" +
 	"\x13GetCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12/\n" +

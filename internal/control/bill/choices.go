@@ -1,5 +1,7 @@
 package bill
 
+import "strings"
+
 // Choices holds a row as each of an admin's two decisions would leave it.
 type Choices struct {
 	// Planned is nil for a row without a planned amount.
@@ -17,4 +19,9 @@ func (v *Verdict) Choices() Choices {
 		return c.set(v, amount)
 	}
 	return Choices{Planned: after(Correction{Planned: true}), Kept: after(Correction{Keep: true})}
+}
+
+// CauseBesideButtons is the cause for a page that has a button Keep in place of that command.
+func (v *Verdict) CauseBesideButtons() string {
+	return strings.ReplaceAll(v.Cause, advise("", includeCommand(v.Row, "--keep")), ", choose Keep.")
 }

@@ -33,6 +33,7 @@ type Correction struct {
 // Include makes a correction, and passes each row that it sets to changed. It returns the selected
 // rows that are left to review.
 func (b *Book) Include(ctx context.Context, c Correction, changed func(before *Verdict, after *Row)) (left Review, err error) {
+	c.Period = Label(c.Period)
 	s := Selection{Meter: c.Meter, Period: c.Period, Customer: c.Customer}
 	if err := cmp.Or(c.validate(), b.ledger.Check(ctx, s)); err != nil {
 		return left, err

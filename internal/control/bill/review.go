@@ -27,6 +27,7 @@ func (v *Review) add(ctx context.Context, g *Reading, verdicts []*Verdict) error
 // Review finds the rows to review of a meter and of a period with its bridge. Each may be empty for all.
 // With an error, it returns those that it has found.
 func (b *Book) Review(ctx context.Context, meter, period string) (v Review, err error) {
+	period = Label(period)
 	s := Selection{Meter: meter, Period: period}
 	if err := b.ledger.Check(ctx, s); err != nil {
 		return v, err

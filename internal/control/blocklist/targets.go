@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -82,7 +83,7 @@ func blockable(vocabulary wire.Vocabulary, attribute string) error {
 
 // spellings returns the targets in force that stand for a value or an identifier.
 func (e *Editor) spellings(ctx context.Context, vocabulary wire.Vocabulary, attribute, value string) (targets []block.Target, err error) {
-	wanted := slices.Concat(block.Spellings(attribute, value), block.Spellings(attribute, naming.Unquote(value)))
+	wanted := slices.Concat(block.Spellings(attribute, value), block.Spellings(attribute, naming.Unquote(value)), behindKeyHash(attribute, value))
 	if naming.IsIdentifier(value) {
 		// A block is removed by the digest that lists show, whether or not its value can be found.
 		if name, err := e.Names.Resolve(ctx, "", []string{attribute + "=" + value}); err == nil {
@@ -98,6 +99,14 @@ func (e *Editor) spellings(ctx context.Context, vocabulary wire.Vocabulary, attr
 	return targets, err
 }
 
+// behindKeyHash returns the target of a key that is given as its API key hash, which the directory cannot reverse once the key has ended.
+func behindKeyHash(attribute, value string) []block.Target {
+	if hash, ok := keyhash.ParseDigest(value); ok && attribute == directory.KeyAttribute {
+		return []block.Target{{Attribute: attribute, Value: hash.Rehashed().String()}}
+	}
+	return nil
+}
+
 // covering returns the targets whose blocks deny a request, or a customer with any of their keys.
 func (e *Editor) covering(ctx context.Context, attributes map[string]string) (targets []block.Target, err error) {
 	if len(attributes) == 0 {
@@ -110,7 +119,7 @@ func (e *Editor) covering(ctx context.Context, attributes map[string]string) (ta
 	}
 	for _, all := range []map[string]string{attributes, completed} {
 		for attribute, value := range all {
-			targets = append(targets, block.Covering(attribute, value)...)
+			targets = slices.Concat(targets, block.Covering(attribute, value), behindKeyHash(attribute, value))
 		}
 	}
 	if !known || attributes[directory.KeyAttribute] != "" {

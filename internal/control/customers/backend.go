@@ -42,6 +42,8 @@ type openRows interface {
 	Holders(ctx context.Context, h keyhash.Hash) ([]string, error)
 	// ShownHolders returns a holder for each of the hashes that has any, in either form.
 	ShownHolders(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error)
+	// FormerHolders returns the former keys that have one of these Rehashed hashes, by customer.
+	FormerHolders(ctx context.Context, rehashed []keyhash.Hash) (map[string]FormerKeys, error)
 	// Count returns the number of customers.
 	Count(ctx context.Context) (int64, error)
 	// AttributeNames returns each name that some stored customer has among their attributes. It reads every customer.

@@ -41,6 +41,11 @@ func (s *Store) Search(ctx context.Context, q directory.Query) (found directory.
 			return found, err
 		}
 	}
+	text, err = s.withPolicySpelling(ctx, text)
+	if err != nil {
+		return found, err
+	}
+
 	at := cursor{Match: IDPrefix}
 	if text != "" && found.Total <= s.scanLimit || strings.Contains(text, "=") {
 		at.Match = Anywhere
@@ -71,9 +76,22 @@ func (s *Store) Search(ctx context.Context, q directory.Query) (found directory.
 	}
 }
 
+// withPolicySpelling gives the name in NAME=VALUE the letter case of the policies, in which it is stored.
+func (s *Store) withPolicySpelling(ctx context.Context, text string) (string, error) {
+	name, value, named := strings.Cut(text, "=")
+	if !named {
+		return text, nil
+	}
+	rules, err := s.rules(ctx)
+	if err != nil {
+		return "", err
+	}
+	return rules.spelling(name) + "=" + value, nil
+}
+
 // byKey returns the one customer who has a key in force, given raw or as any hash that Weir shows. Otherwise it returns nothing.
 func (s *Store) byKey(ctx context.Context, text string) ([]directory.Customer, *directory.Key, error) {
-	hashes := []keyhash.Hash{keyhash.Of(text)}
+	hashes := slices.Compact([]keyhash.Hash{keyhash.Of(text), keyhash.Of(directory.BareKey(text))})
 	if hash, ok := keyhash.ParseHex(strings.TrimPrefix(text, keyhash.Prefix)); ok {
 		hashes = append(hashes, hash)
 	}

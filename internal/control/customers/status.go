@@ -2,6 +2,7 @@ package customers
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/internal/control/paging"
@@ -19,7 +20,7 @@ type Status struct {
 	Block *block.Block
 	// BlockedKeys counts the customer's keys that have a block of their own.
 	BlockedKeys int
-	// Spent has the meters of the hard quotas whose limit in force the reported usage has reached.
+	// Spent has the meters of the hard quotas whose limit in force the reported usage has reached, for any one key.
 	Spent []string
 	// AtCap is the same for the customer's own caps.
 	AtCap []string
@@ -134,27 +135,43 @@ func (s *Store) spent(ctx context.Context, v *coverage, c *directory.Customer, s
 		if p.Algorithm != quota.Quota || p.Soft || isOverflow[p.ID] || listed[meter] {
 			continue
 		}
-		entries, err := s.currentUsage(ctx, p, c, status.usage)
-		if err != nil {
-			return nil, err
-		}
 
-		// A quota for some requests counts unless another of the customer's decided the latest check.
-		decidedByOther := func(e usage.Entry) bool { return e.Account.Policy != p.ID && byID[e.Account.Policy] != nil }
-		if len(entries[meter]) == 0 || (v.partial(p) && decidedByOther(entries[meter][0])) {
-			continue
-		}
+		for _, holder := range perKey(p, c) {
+			entries, err := s.currentUsage(ctx, p, holder, status.usage)
+			if err != nil {
+				return nil, err
+			}
 
-		spent := usedUp(status.index, p, c, entries)
-		if overflow := byID[p.Overflow]; spent && overflow != nil {
-			spent = usedUp(status.index, overflow, c, entries)
-		}
-		if spent {
-			meters = append(meters, meter)
-			listed[meter] = true
+			// A quota for some requests counts unless another of the customer's decided the latest check.
+			decidedByOther := func(e usage.Entry) bool { return e.Account.Policy != p.ID && byID[e.Account.Policy] != nil }
+			if len(entries[meter]) == 0 || (v.partial(p) && decidedByOther(entries[meter][0])) {
+				continue
+			}
+
+			spent := usedUp(status.index, p, holder, entries)
+			if overflow := byID[p.Overflow]; spent && overflow != nil {
+				spent = usedUp(status.index, overflow, holder, entries)
+			}
+			if spent {
+				meters = append(meters, meter)
+				listed[meter] = true
+				break
+			}
 		}
 	}
 	return meters, nil
+}
+
+// perKey returns the customer once for each of their newest keys, with that key alone, if a policy counts by key.
+func perKey(p *quota.Policy, c *directory.Customer) (holders []*directory.Customer) {
+	if !slices.Contains(p.Key, directory.KeyAttribute) {
+		return []*directory.Customer{c}
+	}
+
+	for _, k := range c.NewestKeys(now()) {
+		holders = append(holders, &directory.Customer{ID: c.ID, Attributes: c.Attributes, Keys: []directory.Key{k}})
+	}
+	return holders
 }
 
 // overflowsOf returns the ids that the policies name as their overflow.

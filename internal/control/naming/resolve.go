@@ -249,6 +249,7 @@ func ConditionsOf(p *quota.Policy) map[string]string {
 }
 
 // addBare finds the attribute of an argument that has no name, when there is no policy to say it.
+// No error quotes the text, which may be an API key.
 func (r *reading) addBare(ctx context.Context, text string) error {
 	if attribute, err := r.inDirectory(ctx, text); err != nil {
 		return err
@@ -261,7 +262,7 @@ func (r *reading) addBare(ctx context.Context, text string) error {
 		for _, m := range meanings {
 			names = slices.AppendSeq(names, maps.Keys(m))
 		}
-		return invalid("%.100q is a value of each of %s; write NAME=VALUE", text, list(slices.Sorted(slices.Values(names))))
+		return invalid("a value without a name fits each of %s; write NAME=VALUE", list(slices.Sorted(slices.Values(names))))
 	}
 	_, isHash := keyhash.ParseHex(text)
 	_, isAddress := clientip.Parse(text)
@@ -275,7 +276,7 @@ func (r *reading) addBare(ctx context.Context, text string) error {
 	case isAddress:
 		return r.put(block.AddressAttribute, text)
 	}
-	return invalid("%.100q is no customer of the directory, and no recent check had this value; write an attribute like tenant=acme, or --api-key KEY", text)
+	return invalid("a value without a name is no customer of the directory, and no recent check had it; write an attribute like tenant=acme, or --api-key KEY")
 }
 
 // inDirectory returns customer if a text is a customer's id, apiKey if it is one of their keys, and otherwise "".

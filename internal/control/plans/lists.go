@@ -42,6 +42,7 @@ func (b *Book) Top(ctx context.Context, f usage.Filter, r usage.PageRequest) (us
 	if r.Token != "" && at == (topCursor{}) { // a token of another list
 		return usage.Page{}, paging.ErrToken
 	}
+	f.Period = bill.Label(f.Period)
 	if _, err := b.Ledger.History(ctx, f, usage.PageRequest{Size: 1}); err != nil { // checks the filter
 		return usage.Page{}, err
 	}

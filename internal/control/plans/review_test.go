@@ -129,7 +129,7 @@ func TestABadCorrectionNamesItsField(t *testing.T) {
 	for want, r := range map[string]bill.Correction{
 		"meter: is required": {},
 		"meter: no policy":   {Meter: "cals"},
-		"period:":            {Meter: "calls", Period: "2026-12"},
+		"period:":            {Meter: "calls", Period: "December"},
 		"amount:":            {Meter: "calls", Amount: new(int64(-1))},
 		"keep:":              {Meter: "calls", Amount: new(int64(1)), Keep: true},
 		"planned:":           {Meter: "calls", Planned: true, Keep: true},

@@ -1,6 +1,8 @@
 package directory
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +19,16 @@ type Key struct {
 // InForce reports whether the key names its customer at t.
 func (k Key) InForce(t time.Time) bool { return k.Ends.IsZero() || t.Before(k.Ends) }
 
+// MaxJudgedKeys bounds the keys of one customer whose limits a status or a page reads.
+const MaxJudgedKeys = 20
+
+// NewestKeys returns up to MaxJudgedKeys of the keys in force at t, newest first.
+func (c *Customer) NewestKeys(t time.Time) []Key {
+	keys := c.KeysAt(t)
+	slices.Reverse(keys)
+	return keys[:min(len(keys), MaxJudgedKeys)]
+}
+
 // ParseKey reads a key that a person gives: its API key hash, or else the raw key. The error never quotes the text.
 func ParseKey(text string) (keyhash.Hash, error) {
 	if h, ok := keyhash.ParseDigest(text); ok {
@@ -30,3 +42,8 @@ func ParseKey(text string) (keyhash.Hash, error) {
 	}
 	return keyhash.Of(text), nil
 }
+
+var bearerPrefix = regexp.MustCompile(`(?i)^(authorization:\s*)?bearer\s+`)
+
+// BareKey returns the key in a text that a person has pasted, which may be a whole Authorization header.
+func BareKey(text string) string { return bearerPrefix.ReplaceAllString(strings.TrimSpace(text), "") }

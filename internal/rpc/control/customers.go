@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -23,6 +24,10 @@ type Customers struct{ Store *customers.Store }
 
 // GetCustomer returns one customer.
 func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
+	if req.GetNameKey() {
+		return s.nameKey(ctx, req.GetId())
+	}
+
 	c, err := s.Store.Find(ctx, req.GetId())
 	if err != nil {
 		return nil, err
@@ -49,6 +54,24 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 		response.Overrides, err = s.overrides(ctx, &c)
 	}
 	return response, err
+}
+
+// nameKey returns no customer, so that no caller can take an ended key for a valid one.
+func (s Customers) nameKey(ctx context.Context, digest string) (*weirv1.GetCustomerResponse, error) {
+	hash, isDigest := keyhash.ParseDigest(digest)
+	if !isDigest {
+		return nil, fmt.Errorf("%w: id: must be sha256: and 16 hex digits with nameKey", quota.ErrInvalid)
+	}
+	named, err := s.Store.NameKeys(ctx, []keyhash.Hash{hash})
+	if err != nil {
+		return nil, err
+	}
+
+	key, found := named[hash]
+	if !found {
+		return nil, fmt.Errorf("%w: no customer has had the key %s", quota.ErrNotFound, hash)
+	}
+	return &weirv1.GetCustomerResponse{UsageKeys: map[string]string{digest: key.Hash.String()}}, nil
 }
 
 func (s Customers) overrides(ctx context.Context, c *directory.Customer) ([]*weirv1.Override, error) {

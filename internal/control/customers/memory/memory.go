@@ -97,6 +97,22 @@ func (b *Backend) FormerKeys(_ context.Context, ids []string) (map[string]custom
 	return found, nil
 }
 
+// FormerHolders implements customers.Backend.
+func (b *Backend) FormerHolders(_ context.Context, rehashed []keyhash.Hash) (map[string]customers.FormerKeys, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	found := map[string]customers.FormerKeys{}
+	for id, keys := range b.former {
+		keys = maps.Clone(keys)
+		maps.DeleteFunc(keys, func(h keyhash.Hash, _ bool) bool { return !slices.Contains(rehashed, h.Rehashed()) })
+		if len(keys) > 0 {
+			found[id] = keys
+		}
+	}
+	return found, nil
+}
+
 // ForgetKeys implements customers.Backend.
 func (b *Backend) ForgetKeys(_ context.Context, id string) error {
 	b.mu.Lock()

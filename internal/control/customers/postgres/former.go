@@ -24,6 +24,18 @@ func (t *tx) FormerKeys(ctx context.Context, ids []string) (map[string]customers
 	return found, pgtx.Translate(scan(rows, collectFormerKeys(found)))
 }
 
+// FormerHolders implements customers.Backend. The expression is that of the index customer_former_keys_rehashed.
+func (b *Backend) FormerHolders(ctx context.Context, rehashed []keyhash.Hash) (map[string]customers.FormerKeys, error) {
+	wanted := make([]string, len(rehashed))
+	for i, h := range rehashed {
+		wanted[i] = h.Hex()
+	}
+
+	found := map[string]customers.FormerKeys{}
+	return found, b.read(ctx, collectFormerKeys(found), `SELECT customer, hash, revoked FROM customer_former_keys
+		WHERE left(encode(sha256(decode(lpad(to_hex(hash), 16, '0'), 'escape')), 'hex'), 16) = ANY($1)`, wanted)
+}
+
 func collectFormerKeys(into map[string]customers.FormerKeys) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		var id string

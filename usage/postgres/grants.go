@@ -1,0 +1,17 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/weirhq/weir/internal/control/pgtx"
+	"github.com/weirhq/weir/usage"
+)
+
+// Grants implements usage.GrantStore.
+func (s *Store) Grants(ctx context.Context, key string) ([]usage.Grant, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT id, key, amount, previous, author, message FROM usage_grants WHERE key = $1`, key)
+	grants, err := pgx.CollectRows(rows, pgx.RowToStructByName[usage.Grant])
+	return grants, pgtx.Translate(err)
+}
