@@ -9,6 +9,13 @@ cd "$(dirname "$0")/.."
 . scripts/interop/programs.sh
 
 # Each function suite_NAME is a suite.
+suite_books() {
+	need javac default-jdk-headless
+	need mvn maven
+	need_backends
+	go_test -tags interop ./internal/test/books
+}
+
 suite_clients() { scripts/clients.sh test; }
 
 suite_compose() {
@@ -51,6 +58,8 @@ suite_models() {
 	use ollama llama.cpp model-sdks model openai-node
 	go_test -tags interop -run '^TestInterop' -v ./internal/test/models
 }
+
+suite_stripe() { go_test -tags interop -run '^TestInterop' ./internal/tools/invoice; }
 
 suite_valkey() { use valkey && redis_tests; }
 
