@@ -68,6 +68,13 @@ func (e *Ending) Decides(p *quota.Policy) bool {
 	return reported || e.Refund || !e.bills(p)
 }
 
+// FollowsSettlement reports whether the estimate of a quota's unit is a true cost already, as when a middleware sends
+// the status after a handler's Settle. The receipt then no longer says how much of it the plan and its credits have paid.
+func (e *Ending) FollowsSettlement(p *quota.Policy) bool {
+	cost, reported := e.Costs[p.Unit]
+	return reported && cost == e.Estimates[p.Unit]
+}
+
 func (e *Ending) bills(p *quota.Policy) bool {
 	_, reported := e.Costs[p.Unit]
 	switch {

@@ -125,7 +125,8 @@ func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
 	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.quotaExtra(m.Quota.Policy))}
 	c.Origin = m.Origin
 
-	switch returnsByReceipt := c.Units < 0 && r.Receipt != ""; {
+	settled := r.Ending != nil && r.Ending.FollowsSettlement(m.Quota.Policy)
+	switch returnsByReceipt := c.Units < 0 && r.Receipt != "" && !settled; {
 	case returnsByReceipt && m.Overflowed:
 		c.Overflow = quota.OverflowAll
 	case !returnsByReceipt && m.Overflow != nil && (c.Units < 0 || !c.Account.Unlimited):
