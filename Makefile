@@ -58,6 +58,8 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bench/page.sh bench/nodes.sh
 	bench/overload.sh
 	bench/page.sh bench/proxy.sh
+	bench/page.sh bench/speed.sh app
+	bench/page.sh bench/tokens.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/page.sh bench/moments.sh alone

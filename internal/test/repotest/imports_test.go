@@ -62,7 +62,7 @@ var layers = [][]string{
 	// Programs.
 	{"internal/app"},
 	{"embedded"},
-	{"cmd", "clients", "examples", "bench", "internal/test/compat", "internal/test/lives", "internal/test/month", "internal/test/sites"},
+	{"cmd", "clients", "examples", "bench", "internal/test/books", "internal/test/compat", "internal/test/lives", "internal/test/models", "internal/test/month", "internal/test/sites"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.
