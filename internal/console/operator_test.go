@@ -16,6 +16,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/history"
 	"github.com/weirhq/weir/internal/model/activity"
+	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -42,7 +43,7 @@ func (c testConsole) applyYAML(t *testing.T, text string) {
 
 func TestEachDenialIsShownUnderTheModeThatItHad(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		c := newConsole(t, &steadyNode{})
+		c := newConsole(t, &steadyNode{}, func(c *Config) { c.Denials.History.Retention = time.Hour })
 		require.NoError(t, c.Policies.Store.RegisterRegion(t.Context(), "a", "a/n1"))
 		setShadow := func(shadow bool) {
 			c.applyYAML(t, `- { id: p, key: k, limit: 9/s, onStoreFailure: open, shadow: `+strconv.FormatBool(shadow)+` }`)
@@ -56,10 +57,16 @@ func TestEachDenialIsShownUnderTheModeThatItHad(t *testing.T) {
 			require.NoError(t, c.Traffic.Record(t.Context(), r))
 		}
 
+		listDenial := func(shadow bool) {
+			event := denial.Event{Minute: time.Now().Truncate(time.Minute), Cause: denial.Cause{Reason: denial.Limit, Policy: "p", Shadow: shadow}}
+			require.NoError(t, c.Denials.History.Report(t.Context(), denial.Report{Rows: []denial.Row{{Event: event, Denied: 1}}}))
+		}
+
 		setShadow(true)
-		minute(40, func() {})
+		minute(40, func() { listDenial(true) })
 		minute(3, func() { setShadow(false) })
-		minute(700, func() {})
+		assert.Contains(t, c.words(t, "policy?id=p"), "Would have been denied in the last 24 hours")
+		minute(700, func() { listDenial(false) })
 		minute(0, func() {})
 		assert.Contains(t, c.words(t, "policy?id=p"), " 700 denied 40 would have been denied 3 over the limit while the mode changed")
 
@@ -71,6 +78,7 @@ func TestEachDenialIsShownUnderTheModeThatItHad(t *testing.T) {
 		time.Sleep(history.ReportDelay)
 		assert.Contains(t, c.words(t, "policy?id=p"), " 700 denied 60 would have been denied 8 over the limit while the mode changed")
 		assert.Contains(t, c.words(t, "policy?id=p&range=7d"), " 0 denied 768 over the limit while the mode changed", "this range has only hours")
+		assert.Contains(t, c.words(t, "policy?id=p"), "Denied, or would have been, in the last 24 hours")
 		assert.Contains(t, c.words(t, "policies"), "Would have denied 60 of 260 checks (23%) in the last hour. This leaves out")
 	})
 }

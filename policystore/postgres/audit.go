@@ -30,8 +30,8 @@ func (b *Backend) AuditEntries(ctx context.Context, q policystore.AuditQuery) ([
 	}, `SELECT number, id, time, actor, kind, action, subject, nullif(key, '{}'), before, after, message FROM audit
 		WHERE ($1::bigint = 0 OR number < $1) AND time >= $2 AND ($3::text[] = '{}' OR kind = ANY($3))
 			AND ($4 = '' OR lower(coalesce(nullif(actor, ''), $8)) = lower($4)) AND ($6::text[] = '{}' OR key = $6)
-			AND ($5 = '' OR subject = $5 OR subject = ANY($9) -- the kinds with a key are named for their index
-				OR $10::text[] <> '{}' AND kind IN ('override', 'grant', 'reset', 'block') AND key && $10)
+			AND ($5 = '' OR subject = $5 OR $9::text[] <> '{}' AND subject = ANY($9)
+				OR $10::text[] <> '{}' AND kind IN ('override', 'grant', 'reset', 'block') AND key && $10) -- the kinds have an index
 		ORDER BY number DESC LIMIT $7`,
 		q.Before, q.Since, notNull(q.Kinds), q.Actor, q.Subject, notNull(q.Key), q.Limit, policystore.Anonymous, notNull(q.OrSubjects), notNull(q.OrValues))
 }
