@@ -26,13 +26,14 @@ func (s *Store) customersNamed(ctx context.Context, text string) ([]directory.Cu
 // keyDigests returns the digests of an API key that callers send raw, and that a gateway has hashed.
 func keyDigests(key keyhash.Hash) []string { return []string{key.String(), key.Rehashed().String()} }
 
-// WithNamedCustomers extends a person's search to the overrides of the customers whose id or name has its text.
+// WithNamedCustomers extends a person's search to the customers whose id or name has its text, and to the API key that it may be.
 func (s *Store) WithNamedCustomers(ctx context.Context, q OverrideQuery) (OverrideQuery, error) {
 	q.Search = strings.TrimSpace(q.Search)
 	if q.Search == "" {
 		return q, nil
 	}
 
+	q.OrDigests = keyDigests(keyhash.Of(directory.BareKey(q.Search)))
 	customers, err := s.customersNamed(ctx, q.Search)
 	for _, c := range customers {
 		q.OrDigests = append(q.OrDigests, keyhash.Digest(c.ID))

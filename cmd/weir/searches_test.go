@@ -82,6 +82,7 @@ func TestSearchesFindAllOfACustomersChanges(t *testing.T) {
 		assert.Equal(t, 2, rows("override list --search", text), text)
 	}
 	assert.Equal(t, 2, rows("override list --search ACME-2"))
+	assert.Equal(t, 1, rows("override list --search", "Bearer sk_live_0123456789_acme"))
 	assert.Equal(t, 3, rows("audit weekly"))
 	assert.Equal(t, 1, rows("audit --kind override free acme"), "a key stays exact")
 	assert.Equal(t, 2, rows("audit --actor", "ada "))

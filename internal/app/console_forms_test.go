@@ -28,6 +28,7 @@ func TestConsoleLosesAndDoublesNoWork(t *testing.T) {
 	b := openBrowser(t, "http://"+address(port), http.DefaultTransport)
 
 	b.reloadANewKey()
+	b.watchABlock()
 	b.returnToADraft()
 	b.pressEnterTwice()
 	b.watchAPolicyChange()
@@ -62,6 +63,23 @@ func (b *browser) reloadANewKey() {
 	assert.Regexp(b.t, key+"|already sent", b.text("main"), "the second, if this machine has paused for a minute")
 	b.open("customer?a.customer=acme")
 	assert.Equal(b.t, 2, b.count("#keys code"), "one from the sign-up, and one added")
+}
+
+// watchABlock starts on the page of acme.
+func (b *browser) watchABlock() {
+	blocks := weirv1connect.NewBlockServiceClient(http.DefaultClient, b.server)
+	b.click("[data-form=plan] summary")
+	b.fill("[data-form=plan] [name=plan]", "half a na")
+
+	_, err := blocks.SetBlock(b.t.Context(), &weirv1.SetBlockRequest{Attribute: "customer", Value: "acme"})
+	require.NoError(b.t, err)
+	b.await("[data-form=unblock] summary", "Unblock")
+	assert.Equal(b.t, "half a na", b.text("[open] [name=plan]"))
+
+	b.click("[data-form=unblock] summary")
+	b.follow("[data-form=unblock] button")
+	b.follow(".heading a[href*=audit]")
+	assert.Equal(b.t, "delete block\ncreate block\nupdate customer\ncreate customer", b.text("td .badge"))
 }
 
 func (b *browser) returnToADraft() {
