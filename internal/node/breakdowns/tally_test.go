@@ -132,3 +132,12 @@ func TestAKnownCombinationAllocatesNothing(t *testing.T) {
 	u := usageOf("acme", "GET /v1/orders/ord_7", "small")
 	assert.Zero(t, testing.AllocsPerRun(100, func() { tally.Add(u) }))
 }
+
+// What a breakdown adds to each check of a busy customer.
+func BenchmarkAdd(b *testing.B) {
+	tally := newTally(nil, 0)
+	u := usageOf("rl:{0123456789abcdef}:calls#quota:month:2027-01", "GET /v1/orders/1234567/items", "small")
+	for b.Loop() {
+		tally.Add(u)
+	}
+}
