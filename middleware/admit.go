@@ -64,7 +64,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 // refusalOf returns the answer to a request that may not pass, or else nil.
 func (l *Limiter) refusalOf(ctx context.Context, r *client.Request, failure error) *headers.Problem {
 	switch {
-	case nodes.Invalid(failure):
+	case failure != nil && nodes.Invalid(failure):
 		l.log.Warn(ctx, "the rate limiter refused a check as invalid", "error", failure)
 		return new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
 	case errors.Is(failure, backlog.ErrRefused):

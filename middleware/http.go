@@ -57,7 +57,12 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			r = r.WithContext(a.Attach(ctx))
 		}
 
-		needsStatus := !isProxy && (l.config.Refund != nil || a.ChargedQuota())
+		if isProxy { // it reports the status, and keeps the headers through a 1xx
+			next.ServeHTTP(a.endingBeforeLastByte(w), r)
+			return
+		}
+
+		needsStatus := l.config.Refund != nil || a.ChargedQuota()
 		if a.HasSlots() && !l.config.WrapWriter && mayAssert(next, w) {
 			returned := a.MayOutlastResponse()
 			defer returned()

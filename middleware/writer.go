@@ -26,10 +26,15 @@ func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, r *http.Re
 	if len(a.Response.GetHeaders()) > 0 {
 		w = keepHeaders(w, rateLimitKeys)
 	}
-	if a.HasSlots() {
-		w = beforeLastByte(w, a.End) // so that the caller's next request finds the slots free
+	return a.endingBeforeLastByte(w)
+}
+
+// endingBeforeLastByte lets the caller's next request find the slots free.
+func (a *admission) endingBeforeLastByte(w http.ResponseWriter) http.ResponseWriter {
+	if !a.HasSlots() {
+		return w
 	}
-	return w
+	return beforeLastByte(w, a.End)
 }
 
 // opaquePackages export none of their writers, and httpsnoop keeps their optional interfaces.

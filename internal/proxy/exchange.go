@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/internal/rpc/client"
 	"github.com/weirhq/weir/internal/rpc/client/finishes"
 )
@@ -66,6 +67,8 @@ type exchange struct {
 	disconnect context.CancelFunc
 	// outlastsCaller says that the app may finish for a caller who has left, since a bill or a limit depends on it.
 	outlastsCaller atomic.Bool
+	// informed says that the caller was sent a 1xx, after which ReverseProxy clears the headers.
+	informed atomic.Bool
 
 	outcome  outcome
 	report   report
@@ -112,7 +115,11 @@ func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
 // RoundTrip calls the app, and keeps its reports out of informational responses.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	trace := httptrace.ContextClientTrace(r.Context())
-	passOn := trace.Got1xxResponse
+	inform := trace.Got1xxResponse
+	passOn := func(status int, h textproto.MIMEHeader) error {
+		x.informed.Store(true)
+		return inform(status, h)
+	}
 	has1xx := x.in.ProtoAtLeast(1, 1)
 
 	trace.Got1xxResponse = func(status int, h textproto.MIMEHeader) error {
@@ -135,6 +142,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // receive takes the head of the app's answer.
 func (x *exchange) receive(res *http.Response) error {
+	x.restoreHeaders()
 	if x.metered != nil {
 		if err := x.receiveMetered(res); err != nil {
 			return err
@@ -185,6 +193,7 @@ func (x *exchange) receive(res *http.Response) error {
 
 // fail answers a request that got no answer from the app.
 func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
+	x.restoreHeaders()
 	x.closeIfUploading()
 	if x.metered != nil {
 		x.metered.Fail(err)
@@ -208,6 +217,13 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	x.proxy.refuse(w, x.in, headers.Problem{
 		Type: "/errors/bad-gateway", Title: "Bad gateway", Status: http.StatusBadGateway, Detail: "The service did not answer.", Code: "BAD_GATEWAY",
 	})
+}
+
+// restoreHeaders gives the final response the headers of the check.
+func (x *exchange) restoreHeaders() {
+	if x.informed.Load() && x.request != nil {
+		httpfields.Set(x.w.Header(), x.request.Response.GetHeaders())
+	}
 }
 
 func (x *exchange) callerLeft() bool {

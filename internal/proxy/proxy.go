@@ -111,7 +111,7 @@ func New(c Config, reg prometheus.Registerer) (*Proxy, error) {
 		hangUpWait: 5 * time.Minute, discardWait: 2 * time.Second, abortWait: time.Second,
 	}
 	checks := middleware.Config{
-		Node: c.Node, CheckTimeout: c.CheckTimeout, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true, WrapWriter: true,
+		Node: c.Node, CheckTimeout: c.CheckTimeout, Proxies: c.Proxies, KeyHeader: c.KeyHeader, Closed: closed, Corrections: true,
 		Identify: func(ctx context.Context) map[string]string { return exchangeIn(ctx).attributes },
 		Cost: func(r *http.Request) middleware.Cost {
 			return middleware.Cost{Units: exchangeIn(r.Context()).estimates}
