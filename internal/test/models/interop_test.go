@@ -51,7 +51,7 @@ responses APIError insufficient_quota told=True streamed=True
 responses APIStatusError insufficient_quota told=True streamed=False
 messages AuthenticationError authentication_error told=False streamed=False
 messages APIStatusError billing_error told=True streamed=True
-messages APIStatusError billing_error told=True streamed=False`, run(t, "python3", "testdata/errors.py", p.base, key(), key(), key()))
+messages PaymentRequiredError billing_error told=True streamed=False`, run(t, "python3", "testdata/errors.py", p.base, key(), key(), key()))
 
 	assert.Equal(t, `authentication_error 401 The API key is missing or not valid. streamed=false
 insufficient_quota Your budget is used up. streamed=true

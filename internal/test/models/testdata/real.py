@@ -96,7 +96,7 @@ class Customer:
 
 
 def main(url: str, folder: str, whole_key: str, *stopped_keys: str) -> None:
-    tokenizer = Tokenizer.from_file(folder + "/tokenizer.json")
+    tokenizer = Tokenizer.from_file(folder + "/tokenizer.json").compile()
     results = {"whole": Customer(url, whole_key).whole_answers()}
 
     for api, key in zip((Customer.chat, Customer.responses, Customer.messages), stopped_keys, strict=True):
