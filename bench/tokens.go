@@ -67,7 +67,7 @@ func tokenCosts(t *lab.Trial, f *lab.Flags) {
 	runs := f.Int("runs", 5, "how often each set-up is measured")
 	f.Parse()
 
-	app := httptest.NewServer(&modelserver.Server{Pace: tokenPace})
+	app := httptest.NewServer(&modelserver.Server{Pace: tokenPace, Suffix: "s"})
 	defer app.Close()
 	c := lab.Start(t, *weir, managed(lab.Layout{Regions: 1, Nodes: 1, Policies: tokenPolicies}))
 	c.Weir("customer", "import", writeFile(c, "customers.csv", "id,apiKey\nben,"+modelKey))

@@ -31,6 +31,8 @@ type Server struct {
 	Pace time.Duration
 	// StallAfter, unless it is 0, is the number of tokens after which a stream waits until its connection is closed.
 	StallAfter int
+	// Suffix follows the Word of every second token of a stream. LiteLLM ends one that repeats itself.
+	Suffix string
 
 	// Open counts the answers that it is working on, and Requests all.
 	Open, Requests atomic.Int64
@@ -111,8 +113,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, _ = fmt.Fprint(w, a.start)
+	inTurn := []string{a.token, strings.Replace(a.token, Word, Word+s.Suffix, 1)}
 	for i := range tokens {
-		_, _ = fmt.Fprint(w, a.token)
+		_, _ = fmt.Fprint(w, inTurn[i%len(inTurn)])
 		_ = http.NewResponseController(w).Flush()
 		if i+1 == s.StallAfter {
 			<-r.Context().Done()
