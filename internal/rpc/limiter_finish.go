@@ -28,6 +28,9 @@ func (s Limiter) Finish(ctx context.Context, m *weirv1.FinishRequest) (*weirv1.F
 	if count := len(m.GetChecks()); count > wire.MaxBatch {
 		return nil, fmt.Errorf("%w: checks: %d are too many for one batch; send at most %d", quota.ErrInvalid, count, wire.MaxBatch)
 	}
+	if s.Limiter.Index() == nil { // unlike an error in a result, this tells the client that nothing was applied
+		return nil, fmt.Errorf("%w: this node has no policies yet", quota.ErrUnavailable)
+	}
 
 	results := make([]*weirv1.FinishResult, len(m.GetChecks()))
 	background.Parallel(m.GetChecks(), func(i int, c *weirv1.FinishedCheck) {

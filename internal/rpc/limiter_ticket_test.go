@@ -9,6 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 func TestOnlyTheFirstEndOfAJobCounts(t *testing.T) {
@@ -52,6 +56,39 @@ func TestOnlyTheFirstEndOfAJobCounts(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASecondDeliveryThatFailsRefundsNothing(t *testing.T) {
+	withBillingNode(t, billedPolicies, func(t *testing.T, n *billingNode) {
+		job := n.ticket(n.admit())
+		n.finish(job, &weirv1.FinishedCheck{Costs: amounts{"pages": 40}})
+
+		time.Sleep(time.Hour)
+		n.finish(job, &weirv1.FinishedCheck{Status: 500})
+		assert.Equal(t, used(2, 2, 2, 40, 2), n.used())
+	})
+}
+
+func TestTheTicketOfAnUnansweredCheckReturnsNoOtherUsage(t *testing.T) {
+	withBillingNode(t, billedPolicies, func(t *testing.T, n *billingNode) {
+		n.admit()
+		for _, end := range []*weirv1.FinishedCheck{{Costs: amounts{"pages": 3}}, {Status: 500}, {Costs: amounts{"pages": 40}}} {
+			lost := n.describe()
+			lost.Holder = lost.GetRequestId()
+			n.finish(n.ticket(lost), end)
+		}
+		assert.Equal(t, used(2, 2, 2, 10+30, 2), n.used())
+	})
+}
+
+// The proxy keeps a late charge for its whole hour only after such a refusal.
+func TestANodeWithoutPoliciesRefusesAWholeFinish(t *testing.T) {
+	node := rpc.Limiter{Limiter: regional.New(regional.Config{Store: regional.NewMemory(), Peers: peer.Alone("a", "n")})}
+	defer node.Limiter.Close()
+
+	late := &weirv1.FinishedCheck{RequestId: "late", Undecided: true, CheckedAtMs: time.Now().UnixMilli()}
+	_, err := node.Finish(t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{late}})
+	assert.ErrorIs(t, err, quota.ErrUnavailable)
 }
 
 func TestAJobFreesItsSlotAndCanMendAUnit(t *testing.T) {

@@ -39,6 +39,8 @@ const (
 	Receipted
 	// Undecided checks have charged nothing.
 	Undecided
+	// Unanswered checks may not have reached a node, so no quota gives anything back.
+	Unanswered
 )
 
 // QuotaExtra returns the units that a quota has yet to charge. They are negative for units to give back.
@@ -56,6 +58,8 @@ func (e *Ending) QuotaExtra(p *quota.Policy) int64 {
 	switch {
 	case e.Check == Undecided:
 		return cost
+	case e.Check == Unanswered:
+		return max(0, cost-estimate)
 	case e.Check == Unproven && !billed && !e.Refund && !e.Ticket: // clients send a status whether or not a quota was charged
 		return 0
 	}
@@ -63,9 +67,10 @@ func (e *Ending) QuotaExtra(p *quota.Policy) int64 {
 }
 
 // Decides reports whether the call says what a quota's bill is, even if that is the estimate.
+// A job's report does so for the request itself, or a second delivery that fails would refund it.
 func (e *Ending) Decides(p *quota.Policy) bool {
 	_, reported := e.Costs[p.Unit]
-	return reported || e.Refund || !e.bills(p)
+	return reported || e.Refund || !e.bills(p) || (e.Ticket && p.Unit == "")
 }
 
 // FollowsSettlement reports whether the estimate of a quota's unit is a true cost already, as when a middleware sends

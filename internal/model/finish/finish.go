@@ -74,6 +74,8 @@ func EndingOf(c *weirv1.FinishedCheck) *ending.Ending {
 		e.Check = ending.Undecided
 	case c.GetReceipt() != "":
 		e.Check = ending.Receipted
+	case e.Ticket && c.GetHolder() != "": // or its check has charged no quota. The ticket of a late charge has no holder
+		e.Check = ending.Unanswered
 	}
 	return e
 }

@@ -53,14 +53,15 @@ func Dial(c DialConfig) (*Client, error) {
 	}
 	p.checks, p.others = c.clients(p)
 
-	interceptors := []connect.Interceptor{connect.UnaryInterceptorFunc(detachCorrections)}
+	noting := connect.UnaryInterceptorFunc(noteNoConnection)
+	interceptors := []connect.Interceptor{noting, connect.UnaryInterceptorFunc(detachCorrections)}
 	if c.HTTPClient == nil {
 		interceptors = append(interceptors, connect.UnaryInterceptorFunc(limitChecks))
 	}
 
 	client := &Client{
 		LimiterServiceClient: weirv1connect.NewLimiterServiceClient(p, PlaceholderURL, connect.WithInterceptors(interceptors...)),
-		finish:               appv1connect.NewFinishServiceClient(p, PlaceholderURL),
+		finish:               appv1connect.NewFinishServiceClient(p, PlaceholderURL, connect.WithInterceptors(noting)),
 	}
 	if c.HTTPClient == nil {
 		client.batcher = &batcher{node: client, streams: newShortStreams(p, c.transport(p))}

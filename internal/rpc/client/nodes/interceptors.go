@@ -2,6 +2,10 @@ package nodes
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -47,5 +51,24 @@ func limitChecks(next connect.UnaryFunc) connect.UnaryFunc {
 		ctx, cancel := context.WithTimeout(ctx, CheckTime)
 		defer cancel()
 		return next(ctx, r)
+	}
+}
+
+var errNoConnection = errors.New("no node accepted a connection")
+
+// noteNoConnection is the interceptor that tells a call which was never sent from one whose answer is lost.
+// Both end at their deadline, since a host that is down leaves a dial waiting.
+func noteNoConnection(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		var asked, connected atomic.Bool // a program's own transport may report neither
+		res, err := next(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+			GetConn: func(string) { asked.Store(true) },
+			GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+		}), r)
+
+		if connect.CodeOf(err) == connect.CodeDeadlineExceeded && asked.Load() && !connected.Load() {
+			return nil, connect.NewError(connect.CodeDeadlineExceeded, fmt.Errorf("%w: %w", errNoConnection, context.DeadlineExceeded))
+		}
+		return res, err
 	}
 }

@@ -51,7 +51,7 @@ func unsent(err error) bool {
 	op, network := errors.AsType[*net.OpError](err)
 	var certificate *tls.CertificateVerificationError
 	wrongScheme := errors.Is(err, http.ErrSchemeMismatch) || errors.Is(err, errExpectsTLS)
-	return (network && op.Op == "dial") || wrongScheme || errors.As(err, &certificate)
+	return (network && op.Op == "dial") || errors.Is(err, errNoConnection) || wrongScheme || errors.As(err, &certificate)
 }
 
 // mayRepeat reports whether a check was refused, and is safe to send again.
