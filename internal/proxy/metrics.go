@@ -70,8 +70,7 @@ type modelMetrics struct {
 }
 
 func newModelMetrics(with promauto.Factory) modelMetrics {
-	counters := func(name, help, label string, values ...string) *prometheus.CounterVec {
-		vec := with.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
+	counters := func(vec *prometheus.CounterVec, values ...string) *prometheus.CounterVec {
 		for _, value := range values {
 			vec.WithLabelValues(value)
 		}
@@ -79,12 +78,16 @@ func newModelMetrics(with promauto.Factory) modelMetrics {
 	}
 
 	return modelMetrics{
-		tokens: counters("weir_proxy_tokens_total", "Tokens that weir proxy --meter-tokens has charged.", "unit", tokens.UnitInput, tokens.UnitOutput),
-		answers: counters("weir_proxy_model_answers_total",
-			"Calls to a model, by what they were charged: the reported usage, an estimated one after a cut, what was reserved, or nothing after a failure.",
-			"charged", string(tokens.Reported), string(tokens.Estimated), string(tokens.Reserved), string(tokens.Nothing)),
-		refusals: counters("weir_proxy_model_refusals_total", "Requests that weir proxy --meter-tokens has answered itself, by the code of its error.",
-			"code", "UNKNOWN_KEY", "UNKNOWN_ROUTE", "INVALID_REQUEST", "RATE_LIMITED", "QUOTA_EXCEEDED", "MISSING_KEY", "BLOCKED", "UNAVAILABLE", "BAD_GATEWAY"),
+		tokens: counters(with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_proxy_tokens_total", Help: "Tokens that weir proxy --meter-tokens has charged.",
+		}, []string{"unit"}), tokens.UnitInput, tokens.UnitOutput),
+		answers: counters(with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_proxy_model_answers_total",
+			Help: "Calls to a model, by what they were charged: the reported usage, an estimated one after a cut, what was reserved, or nothing after a failure.",
+		}, []string{"charged"}), string(tokens.Reported), string(tokens.Estimated), string(tokens.Reserved), string(tokens.Nothing)),
+		refusals: counters(with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_proxy_model_refusals_total", Help: "Requests that weir proxy --meter-tokens has answered itself, by the code of its error.",
+		}, []string{"code"}), "UNKNOWN_KEY", "UNKNOWN_ROUTE", "INVALID_REQUEST", "RATE_LIMITED", "QUOTA_EXCEEDED", "MISSING_KEY", "BLOCKED", "UNAVAILABLE", "BAD_GATEWAY"),
 		outOfBudget: with.NewCounter(prometheus.CounterOpts{Name: "weir_proxy_model_streams_denied_total", Help: "Streams of a model that a quota has ended."}),
 	}
 }
