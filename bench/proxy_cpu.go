@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const (
@@ -25,14 +26,14 @@ type costPass struct {
 // compareCosts measures requests with and without Weir-Cost at a steady rate, and those without through another build, if there is one.
 func (p passes) compareCosts(t *lab.Trial, weir, other string) {
 	c := lab.Start(t, weir, proxyLayout())
-	site := startProxySite(c, proxySetup{binary: weir, number: 1})
+	site := startProxySite(c, proxySetup{binary: weir, form: harness.Alone, number: 1})
 	defer site.close()
 
 	plain := &costPass{name: "without a cost", path: "/items", site: site}
 	costly := &costPass{name: "with `Weir-Cost`", path: "/cost", site: site}
 	all := []*costPass{plain, costly}
 	if other != "" {
-		otherSite := startProxySite(c, proxySetup{binary: other, number: 2})
+		otherSite := startProxySite(c, proxySetup{binary: other, form: harness.Alone, number: 2})
 		defer otherSite.close()
 		all = append(all, &costPass{name: "without a cost, other build", path: "/items", site: otherSite})
 	}

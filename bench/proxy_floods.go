@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,7 +13,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 )
 
-const proxyFloodTime = 5 * time.Second
+func (r *loadRun) floodTime() time.Duration { return r.lasting(cmp.Or(r.longFlood, 5*time.Second)) }
 
 // keyFlood has 10,000 requests in flight beside the honest customers. If it invents keys, its limit is that of its address.
 type keyFlood struct{ http2, invented bool }
@@ -27,7 +28,7 @@ func (f keyFlood) play(r *loadRun) {
 
 	if f.http2 {
 		r.Together(func() { r.load = floodHTTP2(r, path, key) }, func() {
-			results, _ := sendTogether(r.Trial, r.proxy.Addr, r.lasting(proxyFloodTime), r.honest(path))
+			results, _ := sendTogether(r.Trial, r.proxy.Addr, r.floodTime(), r.honest(path))
 			r.customers = results[0]
 		})
 	} else {
@@ -42,7 +43,7 @@ func (f keyFlood) play(r *loadRun) {
 func (r *loadRun) flood(honest, flooder senders) {
 	flooder.from = r.fromOneAddress
 	flooder.appStatus = http.StatusOK
-	results, _ := sendTogether(r.Trial, r.proxy.Addr, r.lasting(proxyFloodTime), flooder, honest)
+	results, _ := sendTogether(r.Trial, r.proxy.Addr, r.floodTime(), flooder, honest)
 	r.load = results[0]
 	r.customers = results[1]
 }
@@ -60,7 +61,7 @@ func floodHTTP2(r *loadRun, path string, key func(sender, n int) string) senderR
 		defer transports[i].CloseIdleConnections()
 	}
 
-	answers := r.Repeat(len(transports)*streams, 0, r.lasting(proxyFloodTime), func(sender, n int) (bool, error) {
+	answers := r.Repeat(len(transports)*streams, 0, r.floodTime(), func(sender, n int) (bool, error) {
 		request, err := http.NewRequestWithContext(r.Ctx, http.MethodGet, "http://"+r.proxy.Addr+path, http.NoBody)
 		r.Must(err)
 		request.Header = http.Header{"User-Agent": {"load"}, "X-Api-Key": {key(sender, n)}}

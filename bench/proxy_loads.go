@@ -35,6 +35,12 @@ type proxyLoad struct {
 	steady bool
 	// nodeDown lets requests pass undecided, of which only the reported cost is billed.
 	nodeDown bool
+	// distant loads stop a node while the proxy runs, so they have only the form Alone.
+	distant bool
+	// restart gives --app to the cluster's node, and not to a further one.
+	restart bool
+	// longFlood replaces the usual duration of a flood, unless it is 0.
+	longFlood time.Duration
 }
 
 var proxyLoads = []proxyLoad{
@@ -43,12 +49,12 @@ var proxyLoads = []proxyLoad{
 	{name: "invented keys, HTTP/2", play: keyFlood{http2: true, invented: true}.play},
 	{name: "invented keys, HTTP/1.1", play: keyFlood{invented: true}.play},
 	{name: "header lines", play: floodHeaderLines},
-	{name: "the node stalls", play: stallNode},
+	{name: "the node stalls", play: stallNode, distant: true},
 	{name: "costs", play: sendCosts, steady: true},
 	{name: "the app fails", play: floodFailures},
-	{name: "the node is down", play: sendCostsWithoutNode, steady: true, nodeDown: true},
+	{name: "the node is down", play: sendCostsWithoutNode, steady: true, nodeDown: true, distant: true},
 	{name: "streams end", play: func(r *loadRun) { endStreams(r, false) }},
-	{name: "streams end, the node restarts", play: func(r *loadRun) { endStreams(r, true) }},
+	{name: "streams end, the node restarts", play: func(r *loadRun) { endStreams(r, true) }, distant: true},
 	{name: "idle connections", play: fillWithIdleConnections, descriptors: 10_000},
 }
 
@@ -86,7 +92,15 @@ func (r *loadRun) bound(held bool, format string, args ...any) {
 	r.Bound(held, r.name, format, args...)
 }
 
-// playProxyLoads prints the table of docs/chaos.md#weir-proxy-under-load.
+// title is the first column of its row.
+func (r *loadRun) title() string {
+	if r.capped {
+		return fmt.Sprintf("%s, %d MiB by %s", r.name, smallMiB, r.cappedBy)
+	}
+	return r.name
+}
+
+// playProxyLoads prints the tables of docs/chaos.md#weir-proxy-under-load.
 func playProxyLoads(t *lab.Trial, f *lab.Flags) {
 	weir := f.Weir()
 	selects := f.Only()
@@ -104,16 +118,23 @@ func playProxyLoads(t *lab.Trial, f *lab.Flags) {
 		}
 	}
 	conditions.play(c, selects)
+	conditions.playBesideNeighbours(t, *weir, selects)
 }
 
 // play gives each selected load a new proxy. It prints the rows at the end, so that it waits for the export once.
 func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool) {
 	var runs []*loadRun
-	for i, load := range proxyLoads {
-		if selects(load.name) {
-			fmt.Fprintln(cluster.Details, "playing:", load.name)
-			runs = append(runs, c.run(cluster, load, byte(1+i)))
+	for _, form := range harness.Forms {
+		for _, load := range proxyLoads {
+			load.name += ", " + string(form)
+			exists := form == harness.Alone || !load.distant
+			if exists && selects(load.name) {
+				runs = append(runs, c.run(cluster, form, load, byte(1+len(runs))))
+			}
 		}
+	}
+	if len(runs) == 0 {
+		return
 	}
 
 	billErrors := make([]int64, len(runs))
@@ -139,11 +160,7 @@ func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool
 	row := cluster.Table("load", "sent|%d", "reached the app|%d", "refused by the proxy|%d", "p99 (ms)|%.0f", "honest: refused|%d", "undecided|%d",
 		"error of the bills|%d", "slots left|%d", "connections to the node|%d", "proxy: CPU (cores)|%.2f", "proxy: peak RSS (MiB)|%d")
 	for i, r := range runs {
-		name := r.name
-		if r.capped {
-			name += fmt.Sprintf(", %d MiB by %s", smallMiB, r.cappedBy)
-		}
-		row(name, r.load.Checks, r.app.reachedBy("load"), r.refused, r.load.Took(99), r.customers.Checks-r.customers.Allowed, r.undecidedChecks,
+		row(r.title(), r.load.Checks, r.app.reachedBy("load"), r.refused, r.load.Took(99), r.customers.Checks-r.customers.Allowed, r.undecidedChecks,
 			billErrors[i], r.slotsLeft, r.connections, r.cores, r.peakMiB)
 		r.bound(billErrors[i] == 0, "the exported bills are off by %d", billErrors[i])
 	}
@@ -152,8 +169,9 @@ func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool
 // exportedName is the digest of the hash that the proxy sends for a key.
 func exportedName(key string) string { return keyhash.Digest(headers.HashAPIKey(key)) }
 
-func (c loadConditions) run(cluster *lab.Cluster, load proxyLoad, number byte) *loadRun {
-	setup := proxySetup{binary: cluster.Binary, number: number, descriptors: load.descriptors / c.shrink, capped: c.capped}
+func (c loadConditions) run(cluster *lab.Cluster, form harness.Form, load proxyLoad, number byte) *loadRun {
+	fmt.Fprintln(cluster.Details, "playing:", load.name)
+	setup := proxySetup{binary: cluster.Binary, form: form, restart: load.restart, number: number, descriptors: load.descriptors / c.shrink, capped: c.capped}
 	r := &loadRun{proxyLoad: load, loadConditions: c, proxySite: startProxySite(cluster, setup)}
 	defer r.close()
 
@@ -189,13 +207,9 @@ func (r *loadRun) allowedConnections() int {
 
 // watchConnections records the most connections to the node, each second and at the end.
 func (r *loadRun) watchConnections(ctx context.Context) {
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
-		r.connections = max(r.connections, r.nodeConnections())
-	}
+	count := func() { r.connections = max(r.connections, r.nodeConnections()) }
+	repeatUntil(ctx, time.Second, count)
+	count()
 }
 
 // awaitEndings lets the running proxy free its slots and correct its charges.

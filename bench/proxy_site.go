@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -106,9 +107,12 @@ func (a *siteApp) owedByKey() map[string]owed {
 	return copies
 }
 
-// proxySetup describes the process of weir proxy, which has the default flags.
+// proxySetup describes the process of a proxy, which has the default flags.
 type proxySetup struct {
 	binary string
+	form   harness.Form
+	// restart is as in harness.FrontOptions.
+	restart bool
 	// number keeps the keys and addresses of a cluster's sites apart.
 	number byte
 	// descriptors is its ulimit -n, unless it is 0.
@@ -116,7 +120,7 @@ type proxySetup struct {
 	capped      bool
 }
 
-// proxySite is an app behind a weir proxy of its own.
+// proxySite is an app behind a proxy of its own.
 type proxySite struct {
 	*lab.Cluster
 	number byte
@@ -131,26 +135,25 @@ type proxySite struct {
 }
 
 func startProxySite(c *lab.Cluster, setup proxySetup) *proxySite {
-	port, err := c.Trial.Group().Port()
-	c.Must(err)
-	addr := harness.Host{}.Address(port)
-	admin := harness.Host{}.Address(port + 1)
 	s := &proxySite{Cluster: c, number: setup.number, app: startSiteApp(c.Ctx), removeCap: func() {}}
+	adjust := func(program *harness.Program) {
+		if setup.descriptors > 0 {
+			program.Args = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(setup.descriptors)}, program.Args...)
+		}
+		if setup.capped {
+			s.cappedBy, s.removeCap = limitMemory(program)
+		}
+		if setup.form == harness.InNode {
+			program.KillSignal = syscall.SIGINT // the export would wait a minute for the usage of a killed node
+		}
+	}
 
-	program := harness.Program{
-		Name: fmt.Sprint("proxy-", setup.number),
-		Args: []string{setup.binary, "proxy", "--listen", addr, "--admin-listen", admin, "--app", s.app.URL, "--node", c.Nodes[0].URL},
-	}
-	if setup.descriptors > 0 {
-		program.Args = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(setup.descriptors)}, program.Args...)
-	}
-	if setup.capped {
-		s.cappedBy, s.removeCap = limitMemory(&program)
-	}
-
-	process, err := c.Trial.Group().Start(program)
+	front, err := c.StartFront(c.Ctx, setup.binary, harness.FrontOptions{
+		Name: fmt.Sprint("proxy-", setup.number), Form: setup.form, Nodes: []*harness.Server{c.Nodes[0].Server}, Restart: setup.restart,
+		Flags: []string{"--app", s.app.URL}, Adjust: adjust,
+	})
 	c.Must(err)
-	s.proxy = &harness.Server{Process: process, Addr: addr, URL: "http://" + admin}
+	s.proxy = &front.Server
 	c.Must(s.proxy.AwaitReady(c.Ctx))
 	return s
 }

@@ -87,6 +87,12 @@ func TestProxyBillsWhatAPHPAppServesAcrossRestarts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs PostgreSQL, Redis and PHP")
 	}
+	for _, form := range harness.Forms {
+		t.Run(string(form), func(t *testing.T) { billAPHPApp(t, form) })
+	}
+}
+
+func billAPHPApp(t *testing.T, form harness.Form) {
 	cluster := harness.Cluster{Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"), Env: []string{harness.SecretEnv}}
 	weir := func(input string, args ...string) string {
 		cmd := cluster.Command(t.Context(), args...)
@@ -107,13 +113,13 @@ func TestProxyBillsWhatAPHPAppServesAcrossRestarts(t *testing.T) {
 
 	log := filepath.Join(t.TempDir(), "orders")
 	app := startPHP(t, phpShop, "PHP_CLI_SERVER_WORKERS=4", "ORDERS="+log)
-	listen := testenv.Address(t)
-	proxy, err := cluster.Start(harness.Program{Name: "proxy", Args: []string{cluster.Binary, "proxy"}, Env: []string{
-		"WEIR_LISTEN=" + listen, "WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_APP=http://" + app, "WEIR_SHUTDOWN_DELAY=0s",
-		"WEIR_NODE=" + region.Nodes[0].URL + "," + region.Nodes[1].URL,
-	}})
+	flags := []string{"--app", "http://" + app, "--shutdown-delay", "0s"}
+	if form == harness.InNode {
+		flags = append(flags, "--fail-closed", "*") // the app's port opens before the node has its policies
+	}
+	proxy, err := cluster.StartFront(t.Context(), cluster.Binary, harness.FrontOptions{Name: "proxy", Form: form, Nodes: region.Nodes, Flags: flags})
 	require.NoError(t, err)
-	require.NoError(t, proxy.AwaitListener(t.Context(), listen))
+	listen := proxy.Addr
 
 	var orders phpOrders
 	ordering, stop := context.WithCancel(t.Context())
@@ -122,7 +128,7 @@ func TestProxyBillsWhatAPHPAppServesAcrossRestarts(t *testing.T) {
 		orders.callers.Go(func() { orders.call(ordering, "http://"+listen+"/orders") })
 	}
 	orders.awaitMore(t)
-	for _, restarted := range []*harness.Process{proxy, region.Nodes[0].Process} {
+	for _, restarted := range []*harness.Process{proxy.Process, region.Nodes[0].Process} {
 		restarted.Stop()
 		require.NoError(t, restarted.Start())
 		orders.awaitMore(t)

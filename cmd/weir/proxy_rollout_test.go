@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,26 +23,30 @@ import (
 
 const keyPolicy = `[{ id: api, match: { plan: free }, key: apiKey, onMissingKey: skip, limit: 30/day, onStoreFailure: closed }]`
 
-// runningProxy is a weir proxy that records every trace in its log.
+// runningProxy is a proxy that records every trace in its log.
 type runningProxy struct {
 	*harness.Process
 	t             *testing.T
 	listen, admin string
 }
 
-func runProxy(t *testing.T, flags ...string) *runningProxy {
+func runProxy(t *testing.T, form harness.Form, node *harness.Server, flags ...string) *runningProxy {
 	t.Helper()
-	p := &runningProxy{t: t, listen: testenv.Address(t), admin: testenv.Address(t)}
-	command := []string{filepath.Join(guide.Build(t, "cmd/weir"), "weir"), "proxy", "--listen", p.listen, "--admin-listen", p.admin, "--shutdown-delay=0s"}
-
-	var err error
-	p.Process, err = testenv.Group(t).Start(harness.Program{
-		Name: "proxy", Args: append(command, flags...),
+	front, err := testenv.Group(t).StartFront(t.Context(), filepath.Join(guide.Build(t, "cmd/weir"), "weir"), harness.FrontOptions{
+		Name: "proxy", Form: form, Nodes: []*harness.Server{node}, Flags: append([]string{"--shutdown-delay=0s"}, flags...),
 		Env: []string{"WEIR_LOG_LEVEL=debug", "OTEL_TRACES_EXPORTER=console", "OTEL_TRACES_SAMPLER=always_on"},
 	})
 	require.NoError(t, err)
-	require.NoError(t, p.AwaitURL(t.Context(), "http://"+p.admin+"/livez"))
-	return p
+	return &runningProxy{Process: front.Process, t: t, listen: front.Addr, admin: strings.TrimPrefix(front.URL, "http://")}
+}
+
+// inBothForms runs a test for each form of the proxy, with a node that has keyPolicy.
+func inBothForms(t *testing.T, test func(*testing.T, harness.Form, *harness.Server)) {
+	t.Helper()
+	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), keyPolicy)
+	for _, form := range harness.Forms {
+		t.Run(string(form), func(t *testing.T) { test(t, form, node) })
+	}
 }
 
 // proxyAnswer is a response whose body is closed.
@@ -90,7 +95,7 @@ func TestProxyIsNotReadyUntilItsTokenIsAccepted(t *testing.T) {
 
 	requireRefused := func(t *testing.T, flags ...string) *runningProxy {
 		t.Helper()
-		p := runProxy(t, append(flags, "--app", app.URL, "--node", node.URL)...)
+		p := runProxy(t, harness.Alone, node, append(flags, "--app", app.URL)...)
 		awaitLog(t, p.Process, "a node refuses the token")
 		assert.Equal(t, http.StatusServiceUnavailable, p.status("/readyz"))
 		assert.Equal(t, http.StatusServiceUnavailable, p.status("/readyz/app"))
@@ -120,63 +125,90 @@ func TestProxyIsNotReadyUntilItsTokenIsAccepted(t *testing.T) {
 	})
 
 	t.Run("no node answers", func(t *testing.T) {
-		runProxy(t, "--app", app.URL, "--node", "http://"+testenv.Address(t)).awaitStatus("/readyz", http.StatusOK)
+		runProxy(t, harness.Alone, &harness.Server{URL: "http://" + testenv.Address(t)}, "--app", app.URL).awaitStatus("/readyz", http.StatusOK)
 	})
 }
 
 func TestProxyBeforeAnAppOnASocket(t *testing.T) {
 	t.Parallel()
-	const key = "key-that-no-log-shows"
-	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), keyPolicy)
-	socket := filepath.Join(t.TempDir(), "s")
-	p := runProxy(t, "--app", "unix:"+socket, "--node", node.URL, "--key-query", "api_key", "--skip-check", "GET /healthz,/static/*")
+	inBothForms(t, func(t *testing.T, form harness.Form, node *harness.Server) {
+		key := rand.Text()
+		socket := filepath.Join(t.TempDir(), "s")
+		p := runProxy(t, form, node, "--app", "unix:"+socket, "--key-query", "api_key", "--skip-check", "GET /healthz,/static/*")
 
-	p.awaitStatus("/readyz", http.StatusOK)
-	assert.Equal(t, http.StatusServiceUnavailable, p.status("/readyz/app"))
-	assert.Equal(t, http.StatusBadGateway, p.get(p.listen+"/?api_key="+key, http.Header{}).status)
+		p.awaitStatus("/readyz", http.StatusOK)
+		assert.Equal(t, http.StatusServiceUnavailable, p.status("/readyz/app"))
+		assert.Equal(t, http.StatusBadGateway, p.get(p.listen+"/?api_key="+key, http.Header{}).status)
 
-	l, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
-	require.NoError(t, err)
-	app := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: time.Minute}}
-	app.Start()
-	defer app.Close()
+		l, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
+		require.NoError(t, err)
+		app := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: time.Minute}}
+		app.Start()
+		defer app.Close()
 
-	assert.Equal(t, http.StatusOK, p.status("/readyz/app"))
-	assert.Empty(t, p.get(p.listen+"/static/a?api_key="+key, http.Header{}).header.Get("RateLimit"))
-	assert.Contains(t, p.get(p.listen+"/static/../a?api_key="+key, http.Header{}).header.Get("RateLimit"), "r=28")
+		assert.Equal(t, http.StatusOK, p.status("/readyz/app"))
+		assert.Empty(t, p.get(p.listen+"/static/a?api_key="+key, http.Header{}).header.Get("RateLimit"))
+		assert.Contains(t, p.get(p.listen+"/static/../a?api_key="+key, http.Header{}).header.Get("RateLimit"), "r=28")
 
-	p.Stop()
-	log := logOf(t, p.Process)
-	assert.Contains(t, log, "the app did not answer")
-	assert.Contains(t, log, `"SpanID"`)
-	assert.NotContains(t, log, key)
+		p.Stop()
+		log := logOf(t, p.Process)
+		assert.Contains(t, log, "the app did not answer")
+		assert.Contains(t, log, `"SpanID"`)
+		assert.NotContains(t, log, key)
+	})
 }
 
 func TestAStoppingProxyEndsEachConnectionWithAResponse(t *testing.T) {
 	t.Parallel()
-	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Upgrade") == "websocket" {
-			w.Header().Set("Connection", "Upgrade")
-			w.Header().Set("Upgrade", "websocket")
-			w.WriteHeader(http.StatusSwitchingProtocols)
+	inBothForms(t, func(t *testing.T, form harness.Form, node *harness.Server) {
+		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Upgrade") == "websocket" {
+				w.Header().Set("Connection", "Upgrade")
+				w.Header().Set("Upgrade", "websocket")
+				w.WriteHeader(http.StatusSwitchingProtocols)
+			}
+		}))
+		defer app.Close()
+		p := runProxy(t, form, node, "--app", app.URL, "--shutdown-delay=5m", "--shutdown-grace=6m")
+		defer p.Kill()
+		offer := func(protocol string) proxyAnswer {
+			return p.get(p.listen, http.Header{"Connection": {"Upgrade"}, "Upgrade": {protocol}})
 		}
-	}))
+
+		p.awaitStatus("/readyz/app", http.StatusOK)
+		assert.False(t, p.get(p.listen, http.Header{}).closes)
+
+		p.Signal(syscall.SIGTERM)
+		p.awaitStatus("/readyz/app", http.StatusServiceUnavailable)
+		assert.True(t, p.get(p.listen, http.Header{}).closes)
+		assert.True(t, offer("h2c").closes)
+
+		socket := offer("websocket")
+		assert.Equal(t, http.StatusSwitchingProtocols, socket.status)
+		assert.Equal(t, []string{"Upgrade"}, socket.header["Connection"])
+	})
+}
+
+func TestTheAppOfWeirDevOutlastsAStopOfItsRegion(t *testing.T) {
+	t.Parallel()
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
-	p := runProxy(t, "--app", app.URL, "--node", "http://"+testenv.Address(t), "--shutdown-delay=5m", "--shutdown-grace=6m")
-	defer p.Kill()
-	offer := func(protocol string) proxyAnswer {
-		return p.get(p.listen, http.Header{"Connection": {"Upgrade"}, "Upgrade": {protocol}})
-	}
+	port := testenv.Port(t)
+	console := "http://" + harness.Host{}.Address(port) + "/console/"
+	p := &runningProxy{t: t, listen: harness.Host{}.Address(port + 8), admin: harness.Host{}.Address(port + 9)}
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	env := []string{"WEIR_APP=" + app.URL, "WEIR_APP_LISTEN=" + p.listen, "WEIR_ADMIN_LISTEN=" + p.admin, "WEIR_APP_SHUTDOWN_DELAY=0s"}
 
-	p.awaitStatus("/readyz/app", http.StatusOK)
-	assert.False(t, p.get(p.listen, http.Header{}).closes)
+	var err error
+	p.Process, err = testenv.Group(t).Start(harness.Program{Name: "dev", Args: []string{weir, "dev", "--port", strconv.Itoa(port), "--store-deadline", "5s"}, Env: env})
+	require.NoError(t, err)
+	awaitLog(t, p.Process, "Weir is up")
+	testenv.Within(t, 30*time.Second, p.counts)
 
-	p.Signal(syscall.SIGTERM)
-	p.awaitStatus("/readyz/app", http.StatusServiceUnavailable)
-	assert.True(t, p.get(p.listen, http.Header{}).closes)
-	assert.True(t, offer("h2c").closes)
+	inCheckout(t, "curl -sf -d 'do=stop-node us-east' "+console+"playground")
+	assert.False(t, p.counts())
+	assert.Equal(t, "ready\n", inCheckout(t, weir+" health", env...), "a container that serves its site is healthy")
 
-	socket := offer("websocket")
-	assert.Equal(t, http.StatusSwitchingProtocols, socket.status)
-	assert.Equal(t, []string{"Upgrade"}, socket.header["Connection"])
+	inCheckout(t, "curl -sf -d 'do=start-node us-east' "+console+"playground")
+	testenv.Within(t, 30*time.Second, p.counts)
 }

@@ -84,10 +84,18 @@ func TestProxyRefusesMistakes(t *testing.T) {
 		app + "--listen=127.0.0.1:0 --admin-listen=8001":               "--admin-listen: ",
 		app + "--trusted-proxies=10.0.0.1 --attribute-header=user=X:a": "must name an attribute and one header",
 	} {
-		var out strings.Builder
-		assert.NotZero(t, newCLI(nil, io.Discard, &out).run(t.Context(), strings.Fields("proxy "+args)), args)
-		assert.Contains(t, out.String(), want)
-		assert.NotContains(t, out.String(), "hunter2")
+		for _, form := range harness.Forms {
+			onlyAlone := args == "" || strings.Contains(args, "--node") || strings.Contains(args, "--token")
+			if form == harness.InNode && onlyAlone {
+				continue
+			}
+			command := map[harness.Form]string{harness.Alone: "proxy ", harness.InNode: "serve "}[form]
+
+			var out strings.Builder
+			assert.NotZero(t, newCLI(nil, io.Discard, &out).run(t.Context(), strings.Fields(command+form.Rename(args))), args)
+			assert.Contains(t, out.String(), form.Rename(want))
+			assert.NotContains(t, out.String(), "hunter2")
+		}
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
 	"github.com/weirhq/weir/internal/rpc/client/finishes"
-	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/middleware"
 )
@@ -39,85 +38,88 @@ func reserving(tokens int64) func(*setup) {
 
 func TestAPlanBillsOnlyWhatItLists(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
-		status, _ := strconv.Atoi(r.URL.Path[1:])
-		w.WriteHeader(status)
-	}, onPlan("sold"), func(c *setup) { c.BillErrors = true })
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+			status, _ := strconv.Atoi(r.URL.Path[1:])
+			w.WriteHeader(status)
+		}, onPlan("sold"), func(c *setup) { c.BillErrors = true })
 
-	for _, status := range []string{"200", "302", "400", "401", "404", "413", "429", "500", "999"} {
-		s.send("GET /"+status, "Idempotent-Replayed: true").reply()
-	}
-	s.requireCharges(charges{})
-	assert.Equal(t, map[string]int64{"sold": 2}, s.usedOf("sold"))
+		for _, status := range []string{"200", "302", "400", "401", "404", "413", "429", "500", "999"} {
+			s.send("GET /"+status, "Idempotent-Replayed: true").reply()
+		}
+		s.requireCharges(charges{})
+		assert.Equal(t, map[string]int64{"sold": 2}, s.usedOf("sold"))
+	})
 }
 
 func TestWrongPasswordsCountAlthoughTheyCostNothing(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		t.Run("for a caller who waits", func(t *testing.T) {
+			s := startSite(t, node, answer(401, costHeader, "0"))
+			statuses := map[int]int{}
+			for i := range int64(40) {
+				statuses[s.send("POST /login").reply().StatusCode]++
+				s.requireCharges(charges{rate: min(i+1, 30)})
+			}
+			assert.Equal(t, map[int]int{401: 30, 429: 10}, statuses)
+		})
 
-	t.Run("for a caller who waits", func(t *testing.T) {
-		s := startSite(t, node, answer(401, costHeader, "0"))
-		statuses := map[int]int{}
-		for i := range int64(40) {
-			statuses[s.send("POST /login").reply().StatusCode]++
-			s.requireCharges(charges{rate: min(i+1, 30)})
-		}
-		assert.Equal(t, map[int]int{401: 30, 429: 10}, statuses)
-	})
+		t.Run("for a caller who closes only its half of the connection", func(t *testing.T) {
+			begun := make(chan struct{})
+			left := make(chan struct{}, 1)
+			work := newGate(t)
+			s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+				close(begun)
+				<-work.opened
+				answer(401, costHeader, "0, Tokens=0")(w, r)
+			}, noteEnds(left), reserving(10))
 
-	t.Run("for a caller who closes only its half of the connection", func(t *testing.T) {
-		begun := make(chan struct{})
-		left := make(chan struct{}, 1)
-		work := newGate(t)
-		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
-			close(begun)
-			<-work.opened
-			answer(401, costHeader, "0, Tokens=0")(w, r)
-		}, noteEnds(left), reserving(10))
-
-		c := s.send("POST /login")
-		receive(t, begun)
-		require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite()) //nolint:errcheck // it is TCP
-		receive(t, left)
-		work.open()
-		s.requireCharges(charges{rate: 1, bill: 1, tokens: 10})
+			c := s.send("POST /login")
+			receive(t, begun)
+			require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite()) //nolint:errcheck // it is TCP
+			receive(t, left)
+			work.open()
+			s.requireCharges(charges{rate: 1, bill: 1, tokens: 10})
+		})
 	})
 }
 
 func TestGRPCCodesCountAsStatuses(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
-	inTrailer := func(code, message string) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/grpc")
-			flush(w, message)
-			w.Header().Set(http.TrailerPrefix+"Grpc-Status", code)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		inTrailer := func(code, message string) http.HandlerFunc {
+			return func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "application/grpc")
+				flush(w, message)
+				w.Header().Set(http.TrailerPrefix+"Grpc-Status", code)
+			}
 		}
-	}
 
-	for name, c := range map[string]struct {
-		app     http.HandlerFunc
-		timeout string
-		want    charges
-	}{
-		"OK":                         {inTrailer("0", "message"), "1H", billed},
-		"NOT_FOUND":                  {inTrailer("5", ""), "1H", billed},
-		"INTERNAL":                   {inTrailer("13", ""), "1H", unbilled},
-		"INTERNAL in the headers":    {answer(200, "Content-Type", "application/grpc", "Grpc-Status", "13"), "1H", unbilled},
-		"INTERNAL after a message":   {inTrailer("13", "message"), "1H", billed},
-		"the app's own deadline":     {inTrailer("4", ""), "1H", unbilled},
-		"the deadline of the caller": {inTrailer("4", ""), "1n", billed},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := startSite(t, node, c.app)
-			s.send("POST /a.B/C", "Content-Type: application/grpc", "Grpc-Timeout: "+c.timeout).reply().text()
-			s.requireCharges(c.want)
-		})
-	}
+		for name, c := range map[string]struct {
+			app     http.HandlerFunc
+			timeout string
+			want    charges
+		}{
+			"OK":                         {inTrailer("0", "message"), "1H", billed},
+			"NOT_FOUND":                  {inTrailer("5", ""), "1H", billed},
+			"INTERNAL":                   {inTrailer("13", ""), "1H", unbilled},
+			"INTERNAL in the headers":    {answer(200, "Content-Type", "application/grpc", "Grpc-Status", "13"), "1H", unbilled},
+			"INTERNAL after a message":   {inTrailer("13", "message"), "1H", billed},
+			"the app's own deadline":     {inTrailer("4", ""), "1H", unbilled},
+			"the deadline of the caller": {inTrailer("4", ""), "1n", billed},
+		} {
+			t.Run(name, func(t *testing.T) {
+				s := startSite(t, node, c.app)
+				s.send("POST /a.B/C", "Content-Type: application/grpc", "Grpc-Timeout: "+c.timeout).reply().text()
+				s.requireCharges(c.want)
+			})
+		}
+	})
 }
 
 // finishJob is a worker's call.
-func finishJob(t *testing.T, node *harness.Server, ticket string, tokens int64) {
+func finishJob(t *testing.T, node *testNode, ticket string, tokens int64) {
 	t.Helper()
 	res, err := appv1connect.NewFinishServiceClient(http.DefaultClient, node.URL).Finish(t.Context(), &weirv1.FinishRequest{
 		Checks: []*weirv1.FinishedCheck{{Ticket: ticket, Costs: map[string]int64{"tokens": tokens}}},
@@ -136,97 +138,99 @@ func withTickets(tickets chan<- string, then http.HandlerFunc) http.HandlerFunc 
 
 func TestJobs(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		t.Run("keep their slots, and are billed once by their workers", func(t *testing.T) {
+			tickets := make(chan string, 6)
+			s := startSite(t, node, withTickets(tickets, answer(202, holdHeader, "true")), reserving(10))
 
-	t.Run("keep their slots, and are billed once by their workers", func(t *testing.T) {
-		tickets := make(chan string, 6)
-		s := startSite(t, node, withTickets(tickets, answer(202, holdHeader, "true")), reserving(10))
+			var statuses []int
+			for range 6 {
+				got := s.send("POST /jobs", "Weir-Ticket: forged").reply()
+				assert.NotContains(t, got.Header, holdHeader)
+				statuses = append(statuses, got.StatusCode)
+			}
+			assert.Equal(t, []int{202, 202, 429, 429, 429, 429}, statuses)
+			s.requireCharges(charges{rate: 2, bill: 2, tokens: 20, slots: 2})
 
-		var statuses []int
-		for range 6 {
-			got := s.send("POST /jobs", "Weir-Ticket: forged").reply()
-			assert.NotContains(t, got.Header, holdHeader)
-			statuses = append(statuses, got.StatusCode)
-		}
-		assert.Equal(t, []int{202, 202, 429, 429, 429, 429}, statuses)
-		s.requireCharges(charges{rate: 2, bill: 2, tokens: 20, slots: 2})
-
-		for range 2 {
-			ticket := receive(t, tickets)
-			finishJob(t, node, ticket, 40)
-			finishJob(t, node, ticket, 40)
-		}
-		s.requireCharges(charges{rate: 2, bill: 2, tokens: 80})
-	})
-
-	for name, app := range map[string]http.HandlerFunc{
-		"a failure": answer(503, holdHeader, "true"),
-		"a replay":  answer(202, holdHeader, "true", "Idempotent-Replayed", "true"),
-	} {
-		t.Run("are not begun by "+name, func(t *testing.T) {
-			s := startSite(t, node, app, reserving(10))
-			s.send("POST /jobs").reply()
-			s.requireCharges(unbilled)
+			for range 2 {
+				ticket := receive(t, tickets)
+				finishJob(t, node, ticket, 40)
+				finishJob(t, node, ticket, 40)
+			}
+			s.requireCharges(charges{rate: 2, bill: 2, tokens: 80})
 		})
-	}
 
-	t.Run("need a slot or a unit", func(t *testing.T) {
-		tickets := make(chan string, 1)
-		startSite(t, node, withTickets(tickets, answer(200)), onPlan("metered")).send("GET /", "Weir-Ticket: forged").reply()
-		assert.Empty(t, receive(t, tickets))
+		for name, app := range map[string]http.HandlerFunc{
+			"a failure": answer(503, holdHeader, "true"),
+			"a replay":  answer(202, holdHeader, "true", "Idempotent-Replayed", "true"),
+		} {
+			t.Run("are not begun by "+name, func(t *testing.T) {
+				s := startSite(t, node, app, reserving(10))
+				s.send("POST /jobs").reply()
+				s.requireCharges(unbilled)
+			})
+		}
+
+		t.Run("need a slot or a unit", func(t *testing.T) {
+			tickets := make(chan string, 1)
+			startSite(t, node, withTickets(tickets, answer(200)), onPlan("metered")).send("GET /", "Weir-Ticket: forged").reply()
+			assert.Empty(t, receive(t, tickets))
+		})
 	})
 }
 
 func TestAStreamThatIsCutOff(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		for name, held := range map[string]bool{"is billed by its ticket": true, "is counted if it loses its trailer": false} {
+			t.Run(name, func(t *testing.T) {
+				tickets := make(chan string, 1)
+				s := startSite(t, node, withTickets(tickets, func(w http.ResponseWriter, r *http.Request) {
+					w.Header().Set(holdHeader, strconv.FormatBool(held))
+					w.Header().Set("Trailer", costHeader)
+					flush(w, "one")
+					<-r.Context().Done()
+				}))
+				expect(t, s.send("GET /stream").reply().Body, "one")
 
-	for name, held := range map[string]bool{"is billed by its ticket": true, "is counted if it loses its trailer": false} {
-		t.Run(name, func(t *testing.T) {
-			tickets := make(chan string, 1)
-			s := startSite(t, node, withTickets(tickets, func(w http.ResponseWriter, r *http.Request) {
-				w.Header().Set(holdHeader, strconv.FormatBool(held))
-				w.Header().Set("Trailer", costHeader)
-				flush(w, "one")
-				<-r.Context().Done()
-			}))
-			expect(t, s.send("GET /stream").reply().Body, "one")
+				noGrace, cancel := context.WithCancel(t.Context())
+				cancel()
+				s.Shutdown(noGrace, s.server)
 
-			noGrace, cancel := context.WithCancel(t.Context())
-			cancel()
-			s.Shutdown(noGrace, s.server)
-
-			if held {
-				finishJob(t, node, receive(t, tickets), 70)
-				s.requireCharges(charges{rate: 1, bill: 1, tokens: 70})
-				assert.Empty(t, s.unbilled())
-				return
-			}
-			s.requireCharges(billed)
-			assert.Equal(t, map[finishes.Cause]int{finishes.CutOff: 1}, s.unbilled())
-		})
-	}
+				if held {
+					finishJob(t, node, receive(t, tickets), 70)
+					s.requireCharges(charges{rate: 1, bill: 1, tokens: 70})
+					assert.Empty(t, s.unbilled())
+					return
+				}
+				s.requireCharges(billed)
+				assert.Equal(t, map[finishes.Cause]int{finishes.CutOff: 1}, s.unbilled())
+			})
+		}
+	})
 }
 
 func TestAnEstimateBoundsParallelStreams(t *testing.T) {
 	t.Parallel()
-	work := newGate(t)
-	s := startSite(t, startNode(t), func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Trailer", costHeader)
-		flush(w, "one")
-		<-work.opened
-		w.Header().Set(costHeader, "tokens=900")
-	}, onPlan("streamed"), reserving(900))
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		work := newGate(t)
+		s := startSite(t, node, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Trailer", costHeader)
+			flush(w, "one")
+			<-work.opened
+			w.Header().Set(costHeader, "tokens=900")
+		}, onPlan("streamed"), reserving(900))
 
-	statuses := map[int]int{}
-	for range 10 {
-		statuses[s.send("GET /stream").reply().StatusCode]++
-	}
-	work.open()
-	s.requireCharges(charges{})
+		statuses := map[int]int{}
+		for range 10 {
+			statuses[s.send("GET /stream").reply().StatusCode]++
+		}
+		work.open()
+		s.requireCharges(charges{})
 
-	assert.Equal(t, map[int]int{200: 1, 429: 9}, statuses)
-	assert.Equal(t, map[string]int64{"streamed": 900}, s.usedOf("streamed"))
+		assert.Equal(t, map[int]int{200: 1, 429: 9}, statuses)
+		assert.Equal(t, map[string]int64{"streamed": 900}, s.usedOf("streamed"))
+	})
 }
 
 // outage is the way to a node. It answers with its status, unless that is 0.
@@ -249,7 +253,7 @@ func (o *outage) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-func (o *outage) before(t *testing.T, node *harness.Server) func(*setup) {
+func (o *outage) before(t *testing.T, node *testNode) func(*setup) {
 	t.Helper()
 	n, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{node.URL}, HTTPClient: &http.Client{Transport: o}})
 	require.NoError(t, err)
@@ -326,9 +330,11 @@ func TestRequestsWithoutADecisionAreBilledLater(t *testing.T) {
 
 func TestAnUnknownUnitIsCounted(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), answer(200, costHeader, "tokens=70, tokns=5"))
-	s.send("GET /").reply()
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		s := startSite(t, node, answer(200, costHeader, "tokens=70, tokns=5"))
+		s.send("GET /").reply()
 
-	s.requireCharges(charges{rate: 1, bill: 1, tokens: 70})
-	testenv.Within(t, stuckAfter, func() bool { return s.unbilled()[finishes.UnknownUnit] == 1 })
+		s.requireCharges(charges{rate: 1, bill: 1, tokens: 70})
+		testenv.Within(t, stuckAfter, func() bool { return s.unbilled()[finishes.UnknownUnit] == 1 })
+	})
 }

@@ -13,23 +13,25 @@ import (
 
 // It is not parallel, because it measures the heap of the process.
 func TestMemoryDoesNotGrowWithABody(t *testing.T) {
-	const parts = 2048
-	part := []byte(strings.Repeat("x", 32<<10))
-	size := int64(parts * len(part))
-	s := startSite(t, startNode(t), echo)
-	before := liveHeap()
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		const parts = 2048
+		part := []byte(strings.Repeat("x", 32<<10))
+		size := int64(parts * len(part))
+		s := startSite(t, node, echo)
+		before := liveHeap()
 
-	// The last byte never comes, so the request is still open when the heap is measured.
-	c := s.send("POST /", "Content-Length: "+strconv.FormatInt(size+1, 10))
-	go func() {
-		for range parts {
-			_, _ = c.Write(part)
-		}
-	}()
-	_, err := io.CopyN(io.Discard, c.reply().Body, size-int64(len(part)))
-	require.NoError(t, err)
+		// The last byte never comes, so the request is still open when the heap is measured.
+		c := s.send("POST /", "Content-Length: "+strconv.FormatInt(size+1, 10))
+		go func() {
+			for range parts {
+				_, _ = c.Write(part)
+			}
+		}()
+		_, err := io.CopyN(io.Discard, c.reply().Body, size-int64(len(part)))
+		require.NoError(t, err)
 
-	assert.Less(t, liveHeap()-before, size/16)
+		assert.Less(t, liveHeap()-before, size/16)
+	})
 }
 
 func liveHeap() int64 {

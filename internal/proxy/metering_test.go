@@ -15,47 +15,48 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/testenv/modelserver"
-	"github.com/weirhq/weir/middleware"
 )
 
 // internal/test/models has the other tests of Metering.
 func TestMeteredBodiesCountAgainstTheCapacity(t *testing.T) {
 	t.Parallel()
-	const limit = 4 << 20
-	app := httptest.NewServer(&modelserver.Server{Tokens: 1})
-	defer app.Close()
-	appURL, err := url.Parse(app.URL)
-	require.NoError(t, err)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		const limit = 4 << 20
+		app := httptest.NewServer(&modelserver.Server{Tokens: 1})
+		defer app.Close()
+		appURL, err := url.Parse(app.URL)
+		require.NoError(t, err)
 
-	config := Config{App: appURL, Node: middleware.Dial(startNode(t).URL), CheckTimeout: stuckAfter, Metering: &Metering{AllowUnknownKeys: true}}
-	p, err := New(config, prometheus.NewRegistry())
-	require.NoError(t, err)
-	server := NewServer(p)
-	defer server.Close()
-	a := newAdmission(server, amount{bytes: limit, descriptors: 1000}, prometheus.NewRegistry())
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	go func() { _ = server.Serve(a.listener(l)) }()
+		config := Config{App: appURL, Node: node.caller, CheckTimeout: stuckAfter, Metering: &Metering{AllowUnknownKeys: true}}
+		p, err := New(config, prometheus.NewRegistry())
+		require.NoError(t, err)
+		server := NewServer(p)
+		defer server.Close()
+		a := newAdmission(server, amount{bytes: limit, descriptors: 1000}, prometheus.NewRegistry())
+		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		go func() { _ = server.Serve(a.listener(l)) }()
 
-	s := &site{Proxy: p, t: t, address: l.Addr().String(), key: "key"}
-	post := func(declared, sent int) *call {
-		return s.send("POST /v1/embeddings", fmt.Sprint("Content-Length: ", declared)).write("{}" + strings.Repeat(" ", sent-2))
-	}
-	active := func() int64 {
-		a.capacity.mu.Lock()
-		defer a.capacity.mu.Unlock()
-		return a.capacity.active.bytes
-	}
+		s := &site{Proxy: p, t: t, address: l.Addr().String(), key: "key"}
+		post := func(declared, sent int) *call {
+			return s.send("POST /v1/embeddings", fmt.Sprint("Content-Length: ", declared)).write("{}" + strings.Repeat(" ", sent-2))
+		}
+		active := func() int64 {
+			a.capacity.mu.Lock()
+			defer a.capacity.mu.Unlock()
+			return a.capacity.active.bytes
+		}
 
-	stalled := post(limit*3/4, 2)
-	require.Eventually(t, func() bool { return p.inFlight.Load() == 1 }, stuckAfter, time.Millisecond)
-	assert.Equal(t, http.StatusOK, post(limit/2, limit/2).reply().StatusCode, "a declared length holds no memory")
-	require.Eventually(t, func() bool { return active() < limit/4 }, stuckAfter, time.Millisecond)
+		stalled := post(limit*3/4, 2)
+		require.Eventually(t, func() bool { return p.inFlight.Load() == 1 }, stuckAfter, time.Millisecond)
+		assert.Equal(t, http.StatusOK, post(limit/2, limit/2).reply().StatusCode, "a declared length holds no memory")
+		require.Eventually(t, func() bool { return active() < limit/4 }, stuckAfter, time.Millisecond)
 
-	stalled.write(strings.Repeat(" ", limit*5/8))
-	require.Eventually(t, func() bool { return active() > limit*3/4 }, stuckAfter, time.Millisecond)
-	assert.Equal(t, http.StatusServiceUnavailable, post(limit/2, limit/2).reply().StatusCode)
+		stalled.write(strings.Repeat(" ", limit*5/8))
+		require.Eventually(t, func() bool { return active() > limit*3/4 }, stuckAfter, time.Millisecond)
+		assert.Equal(t, http.StatusServiceUnavailable, post(limit/2, limit/2).reply().StatusCode)
 
-	stalled.hangUp()
-	require.Eventually(t, func() bool { return active() == 0 }, stuckAfter, time.Millisecond)
+		stalled.hangUp()
+		require.Eventually(t, func() bool { return active() == 0 }, stuckAfter, time.Millisecond)
+	})
 }

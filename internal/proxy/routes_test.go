@@ -39,67 +39,69 @@ func TestACheckIsSkippedOnlyIfEveryReadingOfThePathIsListed(t *testing.T) {
 
 func TestASkippedRequestIsFreeAndStillGuarded(t *testing.T) {
 	t.Parallel()
-	seen := make(chan http.Header, 1)
-	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
-		seen <- r.Header
-		w.Header().Set(costHeader, "5")
-	}, skipping)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		seen := make(chan http.Header, 1)
+		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+			seen <- r.Header
+			w.Header().Set(costHeader, "5")
+		}, skipping)
 
-	got := s.send("GET /healthz", "Weir-Plan: pro", "X_Api_Key: a", "X-Real-IP: 192.0.2.1", "Connection: Upgrade", "Upgrade: h2c").reply()
-	assert.NotContains(t, got.Header, costHeader)
-	assert.Empty(t, got.Header.Get("RateLimit"))
+		got := s.send("GET /healthz", "Weir-Plan: pro", "X_Api_Key: a", "X-Real-IP: 192.0.2.1", "Connection: Upgrade", "Upgrade: h2c").reply()
+		assert.NotContains(t, got.Header, costHeader)
+		assert.Empty(t, got.Header.Get("RateLimit"))
 
-	header := receive(t, seen)
-	for _, name := range []string{"Weir-Plan", "X_api_key", "X-Real-Ip", "Upgrade"} {
-		assert.NotContains(t, header, name)
-	}
-	s.requireCharges(charges{})
+		header := receive(t, seen)
+		for _, name := range []string{"Weir-Plan", "X_api_key", "X-Real-Ip", "Upgrade"} {
+			assert.NotContains(t, header, name)
+		}
+		s.requireCharges(charges{})
+	})
 }
 
 func TestKeysInTheQueryCount(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		for query, want := range map[string]charges{
+			"api_key=KEY": billed, "api_key=a&api_key=KEY&api_key=b": billed, "api_key=KEY&api_key=KEY": billed,
+			"API_Key=KEY": billed, "api%5fkey=KEY": billed, "api.key=KEY": billed, "api+key=KEY": billed, "api[key=KEY": billed,
+			"+api_key=KEY": billed, "api_key%00a=KEY": billed, "api_key[]=KEY": billed, "api_key%5B0%5D=KEY": billed, "[api_key]=KEY": billed,
+			"a=1;api_key=KEY": billed, "api_key=KEY;a=1": billed, "api_key=KEY#a": billed, "a=#&api_key=KEY": billed, "a=%zz&api_key=KEY%20": billed,
+			"api_keys=KEY": {}, "my_api_key=KEY": {}, "a=api_key=KEY": {}, "api_key=": {},
+		} {
+			t.Run(query, func(t *testing.T) {
+				app, seen := recorder()
+				s := startSite(t, node, app, func(c *setup) { c.KeyQuery = "api_key" })
+				target := "/?" + strings.ReplaceAll(query, "KEY", s.key)
+				require.Equal(t, http.StatusOK, s.dial().write("GET "+target+" HTTP/1.1\r\nHost: a\r\n\r\n").reply().StatusCode)
 
-	for query, want := range map[string]charges{
-		"api_key=KEY": billed, "api_key=a&api_key=KEY&api_key=b": billed, "api_key=KEY&api_key=KEY": billed,
-		"API_Key=KEY": billed, "api%5fkey=KEY": billed, "api.key=KEY": billed, "api+key=KEY": billed, "api[key=KEY": billed,
-		"+api_key=KEY": billed, "api_key%00a=KEY": billed, "api_key[]=KEY": billed, "api_key%5B0%5D=KEY": billed, "[api_key]=KEY": billed,
-		"a=1;api_key=KEY": billed, "api_key=KEY;a=1": billed, "api_key=KEY#a": billed, "a=#&api_key=KEY": billed, "a=%zz&api_key=KEY%20": billed,
-		"api_keys=KEY": {}, "my_api_key=KEY": {}, "a=api_key=KEY": {}, "api_key=": {},
-	} {
-		t.Run(query, func(t *testing.T) {
-			app, seen := recorder()
-			s := startSite(t, node, app, func(c *setup) { c.KeyQuery = "api_key" })
-			target := "/?" + strings.ReplaceAll(query, "KEY", s.key)
-			require.Equal(t, http.StatusOK, s.dial().write("GET "+target+" HTTP/1.1\r\nHost: a\r\n\r\n").reply().StatusCode)
-
-			got := receive(t, seen)
-			assert.Equal(t, target, got.RequestURI)
-			assert.NotContains(t, got.Header, "X-Api-Key")
-			s.requireCharges(want)
-		})
-	}
-
-	for _, header := range []string{"", "Authorization", "My-Key"} {
-		t.Run("beside the header "+header, func(t *testing.T) {
-			app, seen := recorder()
-			s := startSite(t, node, app, func(c *setup) {
-				c.KeyQuery = "key"
-				c.KeyHeader = header
+				got := receive(t, seen)
+				assert.Equal(t, target, got.RequestURI)
+				assert.NotContains(t, got.Header, "X-Api-Key")
+				s.requireCharges(want)
 			})
-			get := func(inQuery, inHeaders string) {
-				s.dial().write("GET /?key=" + inQuery + " HTTP/1.1\r\nHost: a\r\nMy-Key: " + inHeaders + "\r\nAuthorization: Bearer " + inHeaders + "\r\n\r\n").reply()
-				assert.Equal(t, []string{inHeaders}, receive(t, seen).Header["My-Key"])
-			}
+		}
 
-			get(s.key, "other"+header)
-			get("other"+header, s.key)
-			s.requireCharges(charges{rate: 2, bill: 2})
+		for _, header := range []string{"", "Authorization", "My-Key"} {
+			t.Run("beside the header "+header, func(t *testing.T) {
+				app, seen := recorder()
+				s := startSite(t, node, app, func(c *setup) {
+					c.KeyQuery = "key"
+					c.KeyHeader = header
+				})
+				get := func(inQuery, inHeaders string) {
+					s.dial().write("GET /?key=" + inQuery + " HTTP/1.1\r\nHost: a\r\nMy-Key: " + inHeaders + "\r\nAuthorization: Bearer " + inHeaders + "\r\n\r\n").reply()
+					assert.Equal(t, []string{inHeaders}, receive(t, seen).Header["My-Key"])
+				}
+
+				get(s.key, "other"+header)
+				get("other"+header, s.key)
+				s.requireCharges(charges{rate: 2, bill: 2})
+			})
+		}
+
+		t.Run("too many", func(t *testing.T) {
+			s := startSite(t, node, answer(200), func(c *setup) { c.KeyQuery = "k" })
+			assert.Equal(t, http.StatusBadRequest, s.send("GET /?k=1&k=2&k=3&k=4&k=5&k=6").reply().StatusCode)
 		})
-	}
-
-	t.Run("too many", func(t *testing.T) {
-		s := startSite(t, node, answer(200), func(c *setup) { c.KeyQuery = "k" })
-		assert.Equal(t, http.StatusBadRequest, s.send("GET /?k=1&k=2&k=3&k=4&k=5&k=6").reply().StatusCode)
 	})
 }

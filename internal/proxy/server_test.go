@@ -22,33 +22,35 @@ import (
 
 func TestOnlyHeadersAndIdleConnectionsTimeOut(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/socket" {
-			echoSocket(w, r)
-		} else {
-			echo(w, r)
-		}
-	}, func(c *setup) {
-		c.adjust = func(p *Proxy, server *http.Server) {
-			p.hangUpWait = time.Millisecond
-			p.app.maxAge = 0
-			server.ReadHeaderTimeout /= 5
-			server.IdleTimeout = server.ReadHeaderTimeout
-		}
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/socket" {
+				echoSocket(w, r)
+			} else {
+				echo(w, r)
+			}
+		}, func(c *setup) {
+			c.adjust = func(p *Proxy, server *http.Server) {
+				p.hangUpWait = time.Millisecond
+				p.app.maxAge = 0
+				server.ReadHeaderTimeout /= 5
+				server.IdleTimeout = server.ReadHeaderTimeout
+			}
+		})
+		assert.Zero(t, s.server.ReadTimeout+s.server.WriteTimeout)
+
+		socket := s.openSocket(s.dial())
+		upload := s.send("POST /", "Transfer-Encoding: chunked").write("3\r\none\r\n")
+		echoed := upload.reply()
+
+		_, err := io.ReadAll(s.dial().write("GET / HTTP/1.1\r\nHost: a\r\nSlow: "))
+		require.NoError(t, err, "the proxy closes a connection with slow headers")
+		assert.Equal(t, http.StatusRequestHeaderFieldsTooLarge, s.send("GET /", "Large: "+strings.Repeat("x", maxHeaderBytes+8<<10)).reply().StatusCode)
+
+		socket.ping()
+		upload.write("3\r\ntwo\r\n0\r\n\r\n")
+		assert.Equal(t, "onetwo", echoed.text())
 	})
-	assert.Zero(t, s.server.ReadTimeout+s.server.WriteTimeout)
-
-	socket := s.openSocket(s.dial())
-	upload := s.send("POST /", "Transfer-Encoding: chunked").write("3\r\none\r\n")
-	echoed := upload.reply()
-
-	_, err := io.ReadAll(s.dial().write("GET / HTTP/1.1\r\nHost: a\r\nSlow: "))
-	require.NoError(t, err, "the proxy closes a connection with slow headers")
-	assert.Equal(t, http.StatusRequestHeaderFieldsTooLarge, s.send("GET /", "Large: "+strings.Repeat("x", maxHeaderBytes+8<<10)).reply().StatusCode)
-
-	socket.ping()
-	upload.write("3\r\ntwo\r\n0\r\n\r\n")
-	assert.Equal(t, "onetwo", echoed.text())
 }
 
 // patiently lifts the bounds that a large upload, or a request that is cut off, would reach on a busy machine.
@@ -61,41 +63,43 @@ func patiently(c *setup) {
 
 func TestARefusedUploadGetsItsAnswer(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		for name, upload := range map[string]struct {
+			header, body string
+			bounds       func(*setup)
+		}{
+			"sent whole, as by nginx": {"Connection: close", strings.Repeat("x", 8<<20), patiently},
+			"stalled":                 {"Connection: keep-alive", "x", func(*setup) {}},
+			"not yet begun":           {"Expect: 100-continue", "", patiently},
+		} {
+			t.Run(name, func(t *testing.T) {
+				s := startSite(t, node, answer(http.StatusOK), upload.bounds, func(c *setup) { c.Attributes["plan"] = "flood" })
+				for range 30 {
+					require.Equal(t, http.StatusOK, s.send("GET /").reply().StatusCode)
+				}
 
-	for name, upload := range map[string]struct {
-		header, body string
-		bounds       func(*setup)
-	}{
-		"sent whole, as by nginx": {"Connection: close", strings.Repeat("x", 8<<20), patiently},
-		"stalled":                 {"Connection: keep-alive", "x", func(*setup) {}},
-		"not yet begun":           {"Expect: 100-continue", "", patiently},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := startSite(t, node, answer(http.StatusOK), upload.bounds, func(c *setup) { c.Attributes["plan"] = "flood" })
-			for range 30 {
-				require.Equal(t, http.StatusOK, s.send("GET /").reply().StatusCode)
-			}
-
-			refused := s.send("POST /", "Content-Length: 8388608", upload.header).write(upload.body)
-			assert.Equal(t, http.StatusTooManyRequests, refused.reply().StatusCode)
-		})
-	}
+				refused := s.send("POST /", "Content-Length: 8388608", upload.header).write(upload.body)
+				assert.Equal(t, http.StatusTooManyRequests, refused.reply().StatusCode)
+			})
+		}
+	})
 }
 
 func TestAnUploadGetsTheAppsEarlyAnswer(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, startNode(t), func(w http.ResponseWriter, r *http.Request) {
-		control := http.NewResponseController(w)
-		assert.NoError(t, control.EnableFullDuplex())
-		w.Header().Set("Content-Length", "0")
-		w.WriteHeader(http.StatusRequestEntityTooLarge)
-		assert.NoError(t, control.Flush())
-		_, _ = io.Copy(io.Discard, r.Body)
-	}, patiently)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		s := startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+			control := http.NewResponseController(w)
+			assert.NoError(t, control.EnableFullDuplex())
+			w.Header().Set("Content-Length", "0")
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			assert.NoError(t, control.Flush())
+			_, _ = io.Copy(io.Discard, r.Body)
+		}, patiently)
 
-	refused := s.send("POST /", "Content-Length: 33554432", "Connection: close").write(strings.Repeat("x", 32<<20))
-	assert.Equal(t, http.StatusRequestEntityTooLarge, refused.reply().StatusCode)
+		refused := s.send("POST /", "Content-Length: 33554432", "Connection: close").write(strings.Repeat("x", 32<<20))
+		assert.Equal(t, http.StatusRequestEntityTooLarge, refused.reply().StatusCode)
+	})
 }
 
 // returnSlowly holds each handler up before net/http can send the end of its response.
@@ -126,54 +130,54 @@ func (s *site) beginShutdown(grace context.Context) <-chan struct{} {
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	node := startNode(t)
+	inBothForms(t, func(t *testing.T, node *testNode) {
+		// start returns a site with an open socket, and a request that waits for the gate.
+		start := func(t *testing.T, work *gate) (s *site, socket, slow *call) {
+			begun := make(chan struct{})
+			s = startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/socket" {
+					echoSocket(w, r)
+					return
+				}
+				close(begun)
+				<-work.opened
+			}, patiently, returnSlowly)
+			socket = s.openSocket(s.dial())
+			slow = s.send("GET /slow")
+			receive(t, begun)
+			return s, socket, slow
+		}
 
-	// start returns a site with an open socket, and a request that waits for the gate.
-	start := func(t *testing.T, work *gate) (s *site, socket, slow *call) {
-		begun := make(chan struct{})
-		s = startSite(t, node, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/socket" {
-				echoSocket(w, r)
-				return
-			}
-			close(begun)
-			<-work.opened
-		}, patiently, returnSlowly)
-		socket = s.openSocket(s.dial())
-		slow = s.send("GET /slow")
-		receive(t, begun)
-		return s, socket, slow
-	}
+		t.Run("waits for requests and sockets", func(t *testing.T) {
+			t.Parallel()
+			work := newGate(t)
+			s, socket, slow := start(t, work)
+			stopped := s.beginShutdown(t.Context())
 
-	t.Run("waits for requests and sockets", func(t *testing.T) {
-		t.Parallel()
-		work := newGate(t)
-		s, socket, slow := start(t, work)
-		stopped := s.beginShutdown(t.Context())
+			work.open()
+			assert.Equal(t, http.StatusOK, slow.reply().StatusCode)
+			assert.Never(t, func() bool { return s.aborted.Err() != nil }, time.Second, pollInterval)
+			socket.ping()
 
-		work.open()
-		assert.Equal(t, http.StatusOK, slow.reply().StatusCode)
-		assert.Never(t, func() bool { return s.aborted.Err() != nil }, time.Second, pollInterval)
-		socket.ping()
+			socket.hangUp()
+			receive(t, stopped)
+			s.requireCharges(charges{rate: 2, bill: 2})
+		})
 
-		socket.hangUp()
-		receive(t, stopped)
-		s.requireCharges(charges{rate: 2, bill: 2})
-	})
+		t.Run("cuts them off when the grace ends", func(t *testing.T) {
+			t.Parallel()
+			s, socket, slow := start(t, newGate(t))
+			grace, end := context.WithCancel(t.Context())
+			stopped := s.beginShutdown(grace)
+			socket.ping()
 
-	t.Run("cuts them off when the grace ends", func(t *testing.T) {
-		t.Parallel()
-		s, socket, slow := start(t, newGate(t))
-		grace, end := context.WithCancel(t.Context())
-		stopped := s.beginShutdown(grace)
-		socket.ping()
-
-		end()
-		assert.Equal(t, http.StatusBadGateway, slow.reply().StatusCode)
-		_, err := socket.reader.ReadByte()
-		require.ErrorIs(t, err, io.EOF)
-		receive(t, stopped)
-		s.requireCharges(charges{rate: 2, bill: 1})
+			end()
+			assert.Equal(t, http.StatusBadGateway, slow.reply().StatusCode)
+			_, err := socket.reader.ReadByte()
+			require.ErrorIs(t, err, io.EOF)
+			receive(t, stopped)
+			s.requireCharges(charges{rate: 2, bill: 1})
+		})
 	})
 }
 

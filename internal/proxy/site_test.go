@@ -54,16 +54,43 @@ var (
 	unbilled = charges{rate: 1}
 )
 
-func startNode(t *testing.T) *harness.Server {
+// testNode is a node with the way in which a proxy calls it. One in this process has only a URL.
+type testNode struct {
+	*harness.Server
+	caller middleware.Node
+	form   harness.Form
+}
+
+// startNode starts a distant node.
+func startNode(t *testing.T) *testNode {
 	t.Helper()
-	return guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), policies)
+	node := guide.StartNodeOn(t, testenv.Redis(t).Addr, guide.Build(t, "cmd/weir"), policies)
+	return &testNode{node, middleware.Dial(node.URL), harness.Alone}
+}
+
+// StartOwnNode is set by package proxy_test, since package app imports this one.
+var StartOwnNode func(t *testing.T, policies string) (url string, local middleware.Node)
+
+// inBothForms runs a test on a distant node, and on one in this process.
+func inBothForms(t *testing.T, test func(*testing.T, *testNode)) {
+	t.Helper()
+	for _, form := range harness.Forms {
+		t.Run(string(form), func(t *testing.T) {
+			if form == harness.Alone {
+				test(t, startNode(t))
+				return
+			}
+			address, local := StartOwnNode(t, policies)
+			test(t, &testNode{&harness.Server{URL: address}, local, form})
+		})
+	}
 }
 
 // site is an app behind a proxy, and one customer.
 type site struct {
 	*Proxy
 	t      *testing.T
-	node   *harness.Server
+	node   *testNode
 	server *http.Server
 	app    *httptest.Server
 	// address is the proxy's, and key the customer's.
@@ -80,9 +107,10 @@ type setup struct {
 	adjust func(*Proxy, *http.Server)
 }
 
-func startSite(t *testing.T, node *harness.Server, app http.HandlerFunc, changes ...func(*setup)) *site {
+func startSite(t *testing.T, node *testNode, app http.HandlerFunc, changes ...func(*setup)) *site {
 	t.Helper()
-	c := setup{Config: Config{Node: middleware.Dial(node.URL), Attributes: map[string]string{"plan": "free"}}, adjust: func(*Proxy, *http.Server) {}}
+	config := Config{Node: node.caller, BesideNode: node.form == harness.InNode, Attributes: map[string]string{"plan": "free"}}
+	c := setup{Config: config, adjust: func(*Proxy, *http.Server) {}}
 	for _, change := range changes {
 		change(&c)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -129,6 +130,35 @@ func (c *Cluster) StartNode(ctx context.Context, o ServerOptions, redis string, 
 	}
 	c.nodes = replace(c.nodes, s)
 	return s, nil
+}
+
+// StartSingle starts PostgreSQL with some settings and weir serve, and sets Database and an admin Token.
+func (c *Cluster) StartSingle(ctx context.Context, o ServerOptions, redis string, settings ...string) (node, coordinator *Server, err error) {
+	database, err := c.Postgres(ctx, Host{}, settings...)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.Database = database.URL
+	node, err = c.place(o)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	node.GRPC = Host{}.Address(node.port + 2)
+	coordinator = &Server{Region: node.Region, Addr: Host{}.Address(node.port + 3), Gossip: Host{}.Address(node.port + 4)}
+	coordinator.URL = "http://" + coordinator.Addr
+	coordinator.Advertised = coordinator.URL
+	err = c.launch(ctx, node, o, "serve", "--region", node.Region, "--grpc", node.GRPC, "--redis", redis, "--postgres", c.Database,
+		"--coordinator-listen", coordinator.Addr, "--coordinator-gossip", coordinator.Gossip, "--snapshot", filepath.Join(c.Dir, o.Name+".json"))
+	if err != nil {
+		return nil, nil, err
+	}
+	coordinator.Process = node.Process
+	c.nodes = replace(c.nodes, node)
+	c.coordinators = replace(c.coordinators, coordinator)
+
+	c.Token, err = AdminToken(ctx, c.Binary, c.Database)
+	return node, coordinator, err
 }
 
 // Region is a Redis server with its nodes.

@@ -3,6 +3,7 @@ package harness
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -35,11 +36,12 @@ func (s *Server) AwaitRegions(ctx context.Context, regions int) error {
 	})
 }
 
-// Metric sums the series of a metric.
-func (s *Server) Metric(ctx context.Context, name string) (sum float64, err error) {
+// Metric sums the series of a metric that have some labels, each written as NAME="VALUE".
+func (s *Server) Metric(ctx context.Context, name string, labels ...string) (sum float64, err error) {
 	text, err := get(ctx, s.URL+"/metrics")
 	for line := range strings.SplitSeq(text, "\n") {
-		if strings.HasPrefix(line, name+"{") || strings.HasPrefix(line, name+" ") {
+		named := strings.HasPrefix(line, name+"{") || strings.HasPrefix(line, name+" ")
+		if named && !slices.ContainsFunc(labels, func(label string) bool { return !strings.Contains(line, label) }) {
 			value, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
 			if err != nil {
 				return 0, err

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/proxy/tokens"
+	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv/modelserver"
 )
 
@@ -21,13 +22,19 @@ const prices = "{ smol: { input: 2, cached: 0.5, output: 10 }, large: { input: 1
 func TestMetering(t *testing.T) {
 	t.Parallel()
 	s := openShopWithPolicies(t, "eu")
-	for name, test := range map[string]func(*testing.T, *shop){
+	tests := map[string]func(*testing.T, *shop){
 		"whole answers": wholeAnswers, "refusals": refusals, "the operator's account": operatorsAccount, "failures of the app": failuresOfTheApp,
 		"hang-ups": hangUps, "the end of a budget": endOfABudget, "blocks": blocks, "a reserved budget": reservedBudget,
-		"a deploy and a crash": deployAndCrash, "an outage": outage,
-	} {
-		t.Run(name, func(t *testing.T) { test(t, s) })
+		"a deploy and a crash": deployAndCrash,
 	}
+	for _, form := range harness.Forms {
+		t.Run(string(form), func(t *testing.T) {
+			for name, test := range tests {
+				t.Run(name, func(t *testing.T) { test(t, s.in(form)) })
+			}
+		})
+	}
+	t.Run("an outage of a distant node", func(t *testing.T) { outage(t, s) })
 }
 
 func wholeAnswers(t *testing.T, s *shop) {

@@ -8,22 +8,33 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv/modelserver"
 )
 
-// Each caller streams answers until one is refused or cut, and asks for far more than the budget has.
 func TestFiftyStreamsInTwoRegionsKeepAHardBudget(t *testing.T) {
 	t.Parallel()
+	s := openShopWithPolicies(t, "eu", "us")
+	for _, form := range harness.Forms {
+		t.Run(string(form), func(t *testing.T) { spendAHardBudget(t, s.in(form)) })
+	}
+}
+
+// Each caller streams answers until one is refused or cut, and asks for far more than the budget has.
+func spendAHardBudget(t *testing.T, s *shop) {
 	const (
 		budget  = 30_000
 		streams = 50
 		output  = 250
 	)
-	s := openShopWithPolicies(t, "eu", "us")
-	c := s.customer(t, "large")
 	app := serve(t, &modelserver.Server{Tokens: output, Pace: 2 * time.Millisecond})
 	proxies := []proxy{s.startProxy(t, s.nodes[0], app), s.startProxy(t, s.nodes[1], app)}
+	for _, node := range s.nodes {
+		require.NoError(t, node.AwaitRegions(t.Context(), 2))
+	}
+	c := s.customer(t, "large")
 
 	var delivered, answers atomic.Int64
 	var running sync.WaitGroup

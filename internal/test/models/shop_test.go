@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,11 +68,13 @@ policies:
 type shop struct {
 	*harness.Cluster
 	nodes []*harness.Server
+	// form is that of its proxies.
+	form harness.Form
 }
 
 func openShop(t *testing.T, regions ...string) *shop {
 	t.Helper()
-	s := &shop{Cluster: &harness.Cluster{
+	s := &shop{form: harness.Alone, Cluster: &harness.Cluster{
 		Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"), Env: []string{harness.SecretEnv},
 		Database: testenv.Postgres(t),
 	}}
@@ -101,6 +104,11 @@ func openShopWithPolicies(t *testing.T, regions ...string) *shop {
 	return s
 }
 
+// in returns the same installation, with proxies of a form.
+func (s *shop) in(form harness.Form) *shop {
+	return &shop{Cluster: s.Cluster, nodes: slices.Clone(s.nodes), form: form}
+}
+
 func (s *shop) pipe(t *testing.T, text, line string) {
 	t.Helper()
 	cmd := s.Command(t.Context(), strings.Fields(line)...)
@@ -121,7 +129,7 @@ func (s *shop) customer(t *testing.T, plan string) *customer {
 	c := &customer{t: t, shop: s, id: rand.Text(), key: "key-" + rand.Text()}
 	s.pipe(t, fmt.Sprintf("id,plan,apiKey\n%s,%s,%s\n", c.id, plan, c.key), "customer import -")
 	for _, node := range s.nodes {
-		require.Eventually(t, func() bool { return c.look(t.Context(), node).GetAllowed() }, stuckAfter, poll)
+		require.Eventually(t, func() bool { return !node.Running() || c.look(t.Context(), node).GetAllowed() }, stuckAfter, poll)
 	}
 	return c
 }
@@ -149,7 +157,7 @@ func (c *customer) requireBill(want bill) {
 	require.EventuallyWithT(c.t, func(t *assert.CollectT) { assert.Subset(t, c.bill(), want) }, stuckAfter, poll)
 }
 
-// proxy is a running weir proxy, whose URL is that of its admin port.
+// proxy is a running proxy, whose URL is that of its admin port.
 type proxy struct {
 	*harness.Server
 	base string
@@ -157,19 +165,17 @@ type proxy struct {
 
 func (s *shop) startProxy(t *testing.T, node *harness.Server, app string, flags ...string) proxy {
 	t.Helper()
-	port := testenv.Port(t)
-	address := harness.Host{}.Address(port)
-	admin := harness.Host{}.Address(port + 1)
-
-	process, err := testenv.Group(t).Start(harness.Program{Name: "proxy", Env: []string{}, Args: append([]string{
-		s.Binary, "proxy", "--meter-tokens", "--listen", address, "--admin-listen", admin, "--app", app, "--node", node.URL,
-		"--check-timeout", "30s", "--shutdown-delay", "0s", "--shutdown-grace", "0s",
-	}, flags...)})
+	front, err := testenv.Group(t).StartFront(t.Context(), s.Binary, harness.FrontOptions{
+		Name: "proxy-" + strings.ToLower(rand.Text()), Form: s.form, Nodes: []*harness.Server{node},
+		Flags: append([]string{"--meter-tokens", "--app", app, "--check-timeout", "30s", "--shutdown-delay", "0s", "--shutdown-grace", "0s"}, flags...),
+	})
 	require.NoError(t, err)
+	require.NoError(t, front.AwaitReady(t.Context()))
 
-	p := proxy{&harness.Server{Process: process, URL: "http://" + admin}, "http://" + address}
-	require.NoError(t, p.AwaitReady(t.Context()))
-	return p
+	if s.form == harness.InNode {
+		s.nodes = append(s.nodes, front.Node)
+	}
+	return proxy{&front.Server, "http://" + front.Addr}
 }
 
 // before starts a proxy on the first node.
