@@ -25,7 +25,8 @@ This is the health check for a container. It needs no token, detects TLS, and do
 verify the server's certificate. It reads the same variables as the server, such as
 WEIR_LISTEN, but cannot see the server's flags: repeat those that are listed below.
 
-For weir proxy, it asks --admin-listen, since --listen leads to the app.
+For weir proxy, and for a node with WEIR_APP, it asks --admin-listen, which stays ready
+while Redis or PostgreSQL is down. To ask that node instead, give its --listen.
 A new weir serve counts as ready while it only lacks its first policies.`
 	config.Register(cmd.Flags())
 	return cmd

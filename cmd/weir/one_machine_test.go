@@ -26,6 +26,8 @@ type machine struct {
 	// shell is the reader's environment, and ports moves weir serve to free ports.
 	shell, ports                        []string
 	node, coordinator, gossip, frontend string
+	// app is the URL of the reader's app.
+	app string
 }
 
 // newMachine returns a machine with a running PostgreSQL.
@@ -45,11 +47,22 @@ func newMachine(t *testing.T) (*machine, *harness.Postgres) {
 		"WEIR_LISTEN=" + port(m.node), "WEIR_GRPC=" + port(testenv.Address(t)), "WEIR_GOSSIP=" + port(testenv.Address(t)),
 		"WEIR_COORDINATOR_LISTEN=" + port(m.coordinator), "WEIR_COORDINATOR_GOSSIP=" + port(m.gossip),
 	}
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
+	t.Cleanup(app.Close)
+	m.app = app.URL
+
 	m.page = guide.Read(t, "../../docs/guides/one-machine.md").Replace(
+		"snapshot.json --app http://localhost:3000", "snapshot.json "+m.appFlags(t, m.frontend),
 		"postgres://weir@localhost/weir", "'"+postgres.URL+"'", "http://localhost:8000/", "http://"+m.frontend+"/",
 		"/min,", "/hour,",
 		"policies.yaml", filepath.Join(m.Dir, "policies.yaml"), "customers.csv", filepath.Join(m.Dir, "customers.csv"))
 	return m, postgres
+}
+
+// appFlags replace a node's --app in a guide.
+func (m *machine) appFlags(t *testing.T, listen string) string {
+	t.Helper()
+	return fmt.Sprintf("--app %s --app-listen %s --admin-listen %s --app-shutdown-delay 0s", m.app, listen, testenv.Address(t))
 }
 
 func TestOneMachineGuide(t *testing.T) {
@@ -69,7 +82,6 @@ func TestOneMachineGuide(t *testing.T) {
 	require.ErrorContains(t, err, "weir token bootstrap", "other users of the host cannot take the first token")
 	m.logIn(t)
 
-	m.page = m.page.Replace(" --token-file secrets/caller-token", "")
 	m.runTrial(t, weir)
 	assertMembersOnly(t, m.coordinator, m.node)
 
@@ -126,10 +138,7 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	plans.Run(t, m.shell...)
 	m.awaitLook(t, weir, m.node, "key-of-acme", 1_000_000)
 
-	front := m.page.Section(t, "Put the proxy in front")
-	proxy := m.runProxy(t, "proxy", front.Blocks(t, "sh")[0])
-	defer proxy.Stop()
-	front.Run(t, m.shell...)
+	m.page.Section(t, "Put the proxy in front").Run(t, m.shell...)
 
 	// The two calls above have used up anna's limit, so this one is denied as hers, and adds no usage.
 	answer, err := m.output(t.Context(), "curl -si -H 'Authorization: Bearer key-of-anna' http://"+m.frontend+"/items")
@@ -142,16 +151,13 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	m.page.Section(t, "Explain a bill").Run(t, m.shell...)
 }
 
-// runProxy starts a command line of weir proxy before a new app, and waits until it listens.
-func (m *machine) runProxy(t *testing.T, name, command string) *harness.Process {
+// runProxy starts a command line of weir proxy before the app, and waits until it listens.
+func (m *machine) runProxy(t *testing.T, listen, command string) *harness.Process {
 	t.Helper()
-	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
-	t.Cleanup(app.Close)
-
-	local := strings.NewReplacer(":8000", m.frontend, "http://localhost:3000", app.URL, "localhost:8081", m.node,
+	local := strings.NewReplacer("http://localhost:3000", m.app, "localhost:8081", m.node,
 		"weir proxy", guide.Build(t, "cmd/weir")+"/weir proxy")
-	proxy := m.run(t, name, local.Replace(command), "WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_SHUTDOWN_DELAY=0s")
-	require.NoError(t, proxy.AwaitListener(t.Context(), m.frontend))
+	proxy := m.run(t, "proxy", strings.TrimSpace(local.Replace(command))+" --listen "+listen, "WEIR_NODE=http://"+m.node, "WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_SHUTDOWN_DELAY=0s")
+	require.NoError(t, proxy.AwaitListener(t.Context(), listen))
 	return proxy
 }
 

@@ -102,7 +102,7 @@ func (r *pathReader) turnOnTLS() {
 
 	r.remember(block("Check the protection"))
 	r.await("weir explain probe=1 --server $NODE --token-file gateway.token", "allowed")
-	r.runProxy(t, "protected-proxy", block("Connect the proxy"))
+	r.runProxy(t, r.frontend, block("Connect the proxy"))
 	page.Section(t, "Check the protection").Run(t, r.shell...)
 }
 
