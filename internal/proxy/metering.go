@@ -152,9 +152,7 @@ func (x *exchange) admitMetered(w http.ResponseWriter, r *http.Request) bool {
 	}
 
 	x.metered.budget = request.Extensible()
-	if x.estimates != nil {
-		x.metered.reservation.Admit()
-	}
+	x.metered.reservation.Admit()
 	return true
 }
 

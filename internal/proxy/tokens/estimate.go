@@ -22,6 +22,10 @@ const (
 )
 
 var (
+	// Attachments stand only below one of outerHolders, and then below innerHolders.
+	// Elsewhere, as in a tool's schema or arguments, a server puts the same JSON into the prompt as text.
+	outerHolders = []string{"messages", "input", "tools", "prompt"}
+	innerHolders = []string{"content", "output", "source", "audio", "input_image_mask", "variables"}
 	// attachmentTypes are the types of input that are not text.
 	attachmentTypes = []string{
 		"image_url", "input_audio", "file", "input_image", "input_file", "audio_url", "video_url",
@@ -61,7 +65,7 @@ func estimateInput(body []byte) (tokens int64, err error) {
 
 	for name := range e.members() {
 		e.openName()
-		if field := e.measure(name); string(name) != "model" && string(name) != "stream_options" {
+		if field := e.measure(name, slices.Contains(outerHolders, string(name))); string(name) != "model" && string(name) != "stream_options" {
 			tokens += field.tokens
 		}
 	}
@@ -83,7 +87,7 @@ func (e *estimator) openName() {
 }
 
 // measure estimates the next value, whose name is nil in an array.
-func (e *estimator) measure(name []byte) (s size) {
+func (e *estimator) measure(name []byte, mayAttach bool) (s size) {
 	if e.decoder.StackDepth() > maxDepth {
 		e.note(fmt.Errorf("values may be nested %d deep", maxDepth))
 		return s
@@ -98,22 +102,23 @@ func (e *estimator) measure(name []byte) (s size) {
 		}
 	case '[':
 		for range e.elements() {
-			element := e.measure(nil)
+			element := e.measure(nil, mayAttach)
 			element.tokens = max(element.tokens, 1) // a number is one token of a tokenised prompt
 			s = s.plus(element)
 		}
 	case '{':
-		s = e.measureObject(slices.Contains(untypedAttachments, string(name)))
+		s = e.measureObject(name, mayAttach)
 	}
 	return s
 }
 
-// measureObject counts an attachment in place of its encoding. With ifEncoded, an object needs no type to be one.
-func (e *estimator) measureObject(ifEncoded bool) (s size) {
+// measureObject counts an attachment in place of its encoding.
+func (e *estimator) measureObject(ownName []byte, mayAttach bool) (s size) {
 	defer func(outer int) { e.openNames = outer }(e.openNames)
 
 	var encoded int64
 	typed := false
+	ifEncoded := slices.Contains(untypedAttachments, string(ownName)) // it then needs no type to be one
 	for name := range e.members() {
 		e.openName()
 		s.tokens += textTokens(len(name))
@@ -126,14 +131,15 @@ func (e *estimator) measureObject(ifEncoded bool) (s size) {
 			continue
 		}
 
-		member := e.measure(name)
+		holds := slices.Contains(innerHolders, string(name)) || string(ownName) == "variables" // those have any name
+		member := e.measure(name, mayAttach && holds)
 		s = s.plus(member)
 		if slices.Contains(encodedFields, string(name)) {
 			encoded += member.unspaced
 		}
 	}
 
-	if typed || (ifEncoded && encoded > 0) {
+	if mayAttach && (typed || (ifEncoded && encoded > 0)) {
 		s = s.plus(size{attachmentTokens - encoded, -encoded})
 	}
 	return s

@@ -45,6 +45,10 @@ func TestReservations(t *testing.T) {
 		"a mask":               {responsesPath, `{"tools":[{"input_image_mask":{"image_url":` + image + `}}]}`, 1507, 1000},
 		"audio":                {chatPath, `{"messages":[{"audio":{"data":` + image + `}}]}`, 1503, 1000},
 		"text as an image":     {chatPath, `{"tools":[{"type":"base64","data":` + prose + `}]}`, 11_504, 1000},
+		"a schema as an image": {chatPath, `{"tools":[{"function":{"parameters":{"type":"url","data":` + image + `}}}]}`, 25_014, 1000},
+		"a call as an image":   {messagesPath, `{"messages":[{"content":[{"input":{"type":"url","data":` + image + `}}]}]}`, 25_013, 1000},
+		"a tool's image":       {messagesPath, `{"messages":[{"content":[{"content":[{"source":{"type":"base64","data":` + image + `}}]}]}]}`, 1510, 1000},
+		"a variable":           {responsesPath, `{"prompt":{"variables":{"a":{"type":"input_image","image_url":` + image + `}}}}`, 1511, 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := endpoints[c.path].read([]byte(c.body), false)

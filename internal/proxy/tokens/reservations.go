@@ -35,7 +35,7 @@ type Reservation struct {
 	account       *account
 	settledBefore int64
 	endCheck      func()
-	admitted      bool
+	held          bool
 }
 
 // Begin precedes a check. The result must be ended, after the request's refusal or its settlement.
@@ -59,17 +59,19 @@ func (all *Reservations) enter(key string) *account {
 	return all.byKey[key]
 }
 
-// Admit says that the check has reserved the call's costs.
+// Admit says that the check has reserved the call's costs, if it has any.
 func (r *Reservation) Admit() {
-	r.admitted = true
-	r.account.made.Add(1)
+	r.held = r.costs != nil
+	if r.held {
+		r.account.made.Add(1)
+	}
 	r.endCheck()
 }
 
 // End is called once.
 func (r *Reservation) End() {
 	r.endCheck()
-	if r.admitted {
+	if r.held {
 		r.account.settled.Add(1)
 	}
 

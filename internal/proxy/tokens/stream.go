@@ -14,7 +14,7 @@ import (
 const Block = 64
 
 // Budget reserves further costs for a call. It returns the denial of a quota that has no room for them, and otherwise nil.
-// That quota's decision is the first.
+// That quota's decision is the first. The denial of a revoked key has none.
 type Budget func(units map[string]int64) (denial *weirv1.CheckResponse)
 
 // stream passes on the events of an answer whose tokens are reserved. It holds one read of the app, or one larger event.
@@ -51,7 +51,7 @@ func (s *stream) Read(p []byte) (n int, err error) {
 	if n > 0 || s.err == nil {
 		return n, nil
 	}
-	if errors.Is(s.err, io.EOF) {
+	if errors.Is(s.err, io.EOF) && !s.call.outOfBudget {
 		s.call.tally.end()
 	}
 	s.call.Fail(s.err)
@@ -105,6 +105,9 @@ func (s *stream) reserve(lacking int64) (denial *weirv1.CheckResponse) {
 		if denial == nil {
 			s.covered += tokens
 			return nil
+		}
+		if denial.GetUnknownKey() {
+			break
 		}
 
 		quota := denial.GetDecisions()[0]
@@ -180,5 +183,5 @@ func dataOf(text []byte) (data []byte) {
 	return data
 }
 
-// OutOfBudget reports whether a quota has ended the call's stream.
+// OutOfBudget reports whether a quota or a revoked key has ended the call's stream.
 func (c *Call) OutOfBudget() bool { return c.outOfBudget }

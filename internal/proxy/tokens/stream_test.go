@@ -87,6 +87,7 @@ func TestWhatAnAnswerIsBilled(t *testing.T) {
 
 		"cut beyond its maximum":   {chatPath, stream, events(word, word, word), hangUp, usage{estimatedInput, 0, 3}},
 		"cut after running totals": {chatPath, stream, events(fmt.Sprintf(totals, 3), fmt.Sprintf(totals, 9)), hangUp, usage{30, 0, 9}},
+		"cut after one choice":     {chatPath, stream + `,"n":3`, events(word, word, word, `{"choices":[{"delta":{}}],"usage":{"completion_tokens":1}}`), hangUp, usage{estimatedInput, 0, 3}},
 		"cut after zeros":          {completionsPath, stream, events(fmt.Sprintf(zeros, "a"), fmt.Sprintf(zeros, "b"), fmt.Sprintf(zeros, "")), hangUp, usage{estimatedInput, 0, 2}},
 		"cut message":              {messagesPath, stream, events(start, textDelta, textDelta, textDelta), nil, usage{30, 20, 3}},
 		"cut tool call":            {chatPath, stream, events(delta(`"tool_calls":[{"id":"call","function":{"arguments":"` + long + `"}}]`)), hangUp, usage{estimatedInput, 0, 8000}},
@@ -116,6 +117,19 @@ func TestWhatAnAnswerIsBilled(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAStreamThatAQuotaEndsIsBilledAsACut(t *testing.T) {
+	ofOneChoice := events(`{"choices":[{"delta":{"content":"a"}}],"usage":{"prompt_tokens":30,"completion_tokens":8}}`)
+	usedUp := func(map[string]int64) *weirv1.CheckResponse {
+		return &weirv1.CheckResponse{Decisions: []*weirv1.Decision{{Unit: UnitTokens, Period: "lifetime"}}}
+	}
+	call, body := answered(t, chatPath, `"stream":true,"n":8`, strings.NewReader(strings.Repeat(ofOneChoice, Block+1)), anyRoom, usedUp)
+
+	_, err := io.Copy(io.Discard, body)
+	require.NoError(t, err)
+	used, _ := call.used()
+	assert.Equal(t, usage{input: 30, output: Block}, used)
 }
 
 func TestOnlyTheProxysOwnUsageChunkIsHidden(t *testing.T) {

@@ -51,7 +51,7 @@ type standing int
 const (
 	// behind is no report, or one that further output has followed.
 	behind standing = iota
-	// running is a report that came with the latest output.
+	// running is a report that came with the latest output, or with a choice. It may cover only that one.
 	running
 	final
 )
@@ -89,7 +89,7 @@ func (t *tally) add(e event) {
 
 	switch {
 	case e.opening:
-	case e.output > 0:
+	case e.output > 0, e.hasChoices:
 		t.standing = running
 	default:
 		t.standing = final

@@ -42,7 +42,8 @@ func (r *Request) counted(costs map[string]int64) map[string]int64 {
 }
 
 // Extend reserves further costs, with a check that counts as no request. It returns the denial of a quota
-// that has no room for them, with that quota's decision alone. Otherwise the request may go on.
+// that has no room for them, with that quota's decision alone, or that of a key which has left the directory.
+// Otherwise the request may go on.
 func (x *Extensible) Extend(units map[string]int64) (denial *weirv1.CheckResponse) {
 	units = x.counted(units)
 	if len(units) == 0 {
@@ -60,6 +61,8 @@ func (x *Extensible) Extend(units map[string]int64) (denial *weirv1.CheckRespons
 	case res.GetAllowed():
 		x.add(res, units)
 		return nil
+	case res.GetUnknownKey(): // no check finds the customer's quotas any more
+		return res
 	}
 
 	if denial := byQuota(res, units); denial != nil {

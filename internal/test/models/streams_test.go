@@ -76,6 +76,11 @@ func endOfABudget(t *testing.T, s *shop) {
 	assert.Contains(t, stream, "used up", "a rate limit that denies must not hide the budget")
 	assert.InDelta(t, 1000-tokens.Block/2, estimatedInput+tokensIn(stream), tokens.Block/2)
 	c.requireBill(bill{"tokens": estimatedInput + tokensIn(stream)})
+
+	for _, spelling := range []string{c.key + ";1", `"` + c.key + `"`} {
+		got := c.post(p, chat, body(`"max_tokens":1`), "Authorization", "Bearer "+spelling)
+		assert.Regexp(t, `^401`, got.String(), "a quota on apiKey would give it a budget of its own")
+	}
 }
 
 func blocks(t *testing.T, s *shop) {
@@ -90,18 +95,42 @@ func blocks(t *testing.T, s *shop) {
 	c = s.customer(t, "prepaid")
 	assert.EqualValues(t, output, tokensIn(c.post(p, chat, body(`"stream":true`)).String()))
 	c.requireBill(bill{"included": 128, "credits": output - 128, "output": output, "input": input})
+
+	revoked := make(chan struct{})
+	p = s.before(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		assert.NoError(t, http.NewResponseController(w).Flush())
+		select {
+		case <-revoked:
+		case <-r.Context().Done():
+		}
+		fmt.Fprint(w, strings.Repeat(`data: {"delta":"`+modelserver.Word+`"}`+"\n\n", output))
+	}))
+
+	c = s.customer(t, "small")
+	open := c.post(p, responses, body(`"stream":true`))
+	s.pipe(t, "", "customer key remove "+c.id+" --api-key "+c.key)
+	require.Eventually(t, func() bool { return c.look(t.Context(), s.nodes[0]).GetUnknownKey() }, stuckAfter, poll)
+	close(revoked)
+	stream := open.String()
+	assert.EqualValues(t, tokens.Block, tokensIn(stream), "a revoked key has no budget that could end its stream")
+	assert.Contains(t, stream, "UNKNOWN_KEY")
 }
 
 func reservedBudget(t *testing.T, s *shop) {
 	finished := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(finished) })
 	defer finish()
-	p := s.before(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	p := s.before(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			assert.NoError(t, http.NewResponseController(w).Flush())
+		}
 		<-finished
 		fmt.Fprint(w, `{"usage":{"total_tokens":40}}`)
 	}))
 
 	c := s.customer(t, "small")
+	require.Equal(t, http.StatusOK, c.post(p, "/v1/models", "").status) // it stays open, and must hold up no denial
 	answers := make(chan string, 4)
 	askFourTimes := func(fields string) {
 		for range cap(answers) {
