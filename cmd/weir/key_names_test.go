@@ -47,6 +47,8 @@ func TestSupportCommandsTakeWhatPeoplePaste(t *testing.T) {
 	assert.Contains(t, added, keyhash.Digest("sk_new"))
 	shown, _ := typed(t, []string{"customer", "show", "--api-key", "Bearer sk_new", fmt.Sprintf("--server=http://127.0.0.1:%d", term.port)})
 	assert.Contains(t, shown, "initech")
+	_, noKey := typed(t, []string{"customer", "key", "add", "initech", "--api-key", "Bearer ", fmt.Sprintf("--server=http://127.0.0.1:%d", term.port)})
+	assert.Contains(t, noKey, "white space", "an unset variable must not make the word a key")
 
 	term.ok(0, "policy apply -f "+term.file(`- { id: per-key, key: apiKey, algorithm: quota, limit: 2/month, onMissingKey: skip, onStoreFailure: local }`))
 	term.await(1, "explain --api-key sk_listed", "per-key")

@@ -43,7 +43,14 @@ func ParseKey(text string) (keyhash.Hash, error) {
 	return keyhash.Of(text), nil
 }
 
-var bearerPrefix = regexp.MustCompile(`(?i)^(authorization:\s*)?bearer\s+`)
+var bearerPrefix = regexp.MustCompile(`(?i)^\s*(authorization:\s*)?bearer\s+`)
 
 // BareKey returns the key in a text that a person has pasted, which may be a whole Authorization header.
-func BareKey(text string) string { return bearerPrefix.ReplaceAllString(strings.TrimSpace(text), "") }
+// A header without a key stays as it is, so that ParseKey refuses it.
+func BareKey(text string) string {
+	prefix := bearerPrefix.FindString(text)
+	if prefix == text {
+		return text
+	}
+	return strings.TrimSpace(text[len(prefix):])
+}
