@@ -29,7 +29,7 @@ func (b *Backend) AuditEntries(ctx context.Context, q policystore.AuditQuery) ([
 		return e, err
 	}, `SELECT number, id, time, actor, kind, action, subject, nullif(key, '{}'), before, after, message FROM audit
 		WHERE ($1::bigint = 0 OR number < $1) AND time >= $2 AND ($3::text[] = '{}' OR kind = ANY($3))
-			AND ($4 = '' OR lower(coalesce(nullif(actor, ''), $8)) = lower($4)) AND ($6::text[] = '{}' OR key = $6)
+			AND ($4 = '' OR lower(coalesce(nullif(actor, ''), $8) COLLATE "default") = lower($4)) AND ($6::text[] = '{}' OR key = $6)
 			AND ($5 = '' OR subject = $5 OR $9::text[] <> '{}' AND subject = ANY($9)
 				OR $10::text[] <> '{}' AND kind IN ('override', 'grant', 'reset', 'block') AND key && $10) -- the kinds have an index
 		ORDER BY number DESC LIMIT $7`,

@@ -165,14 +165,14 @@ func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystor
 	if keyhash.IsSealed(q.Search) {
 		sealedStart = q.Search
 	}
+
+	// Both sides of a search take the database's collation, since the key's own lowers only ASCII.
 	list, err := query(ctx, b, scanOverride(new(int64)), overrideColumns+`
 		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1 OR `+hasStanding+`) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
 			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
-			AND ($7 = '' OR starts_with($7, 'sha256:') OR $10::text[] <> '{}' -- this condition spares most rows the subquery
-				OR strpos(lower(array_to_string(key, '')), lower($7)) > 0 OR strpos(array_to_string(key, ''), $9) > 0)
 			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE starts_with(value, $9)
-				OR strpos(lower(value), lower($7)) > 0 AND (value !~ '^sha256:[0-9a-f]{16}(/[0-9a-f]{16}){1,2}$' OR split_part(value, '/', 1) = $7)
-				OR starts_with(value, 'sha256:') AND split_part(value, '/', 1) = ANY($10)
+				OR strpos(lower(value COLLATE "default"), lower($7)) > 0 AND (value !~ '^sha256:[0-9a-f]{16}(/[0-9a-f]{16}){1,2}$' OR split_part(value, '/', 1) = $7)
+				OR starts_with(value, 'sha256:') AND split_part(value, '/', 1) = ANY($10::text[])
 				OR (starts_with($7, 'sha256:') OR $10 <> '{}') AND 'sha256:' || left(encode(sha256(convert_to(value, 'UTF8')), 'hex'), 16) = ANY($10 || $7::text)))
 		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit, sealedStart, notNull(q.OrDigests))
 	for i := range list {

@@ -12,7 +12,7 @@ import (
 func findOverrides(t *testing.T, rows policystore.Backend) {
 	s := policystore.New(rows)
 	apply(t, s, policystore.Change{Policies: []quota.Policy{policy("a", 1), policy("b", 1)}})
-	all := []string{"a acme 100%", "a acme ann", "a acme bob", "a acme2 ann", "b acme anna", "b zoë _"}
+	all := []string{"a acme 100%", "a acme ann", "a acme bob", "a acme2 ann", "b acme anna", "b zoë _Ärzte"}
 	for _, line := range all {
 		words := strings.Fields(line)
 		equal(t, s.SetOverride(t.Context(), quota.Override{Policy: words[0], Key: words[1:], Numbers: numbers(1)}), nil)
@@ -37,5 +37,6 @@ func findOverrides(t *testing.T, rows policystore.Backend) {
 	equal(t, find(policystore.OverrideQuery{Search: "Acme Two", OrDigests: []string{keyhash.Digest("acme2")}}), all[3:4])
 	equal(t, find(policystore.OverrideQuery{Search: "%"}), all[:1])
 	equal(t, find(policystore.OverrideQuery{Search: "ë"}), all[5:])
+	equal(t, find(policystore.OverrideQuery{Search: "Ärz"}), all[5:])
 	equal(t, find(policystore.OverrideQuery{Policy: "b", Search: "bob"}), []string(nil))
 }
