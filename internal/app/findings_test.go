@@ -139,7 +139,11 @@ func (i *installation) awaitFinding(by process, check, severity, cause, remedy s
 		for _, console := range consoles {
 			banner := i.text(c, console.url+"/console/banner")
 			assert.Contains(c, banner, f.GetMessage())
-			assert.Contains(c, banner, f.GetRemedy()[1:]) // it starts with a capital there
+			text, _, hasButton := strings.Cut(f.GetRemedy(), "run:\n  weir region")
+			assert.Contains(c, banner, text[1:]) // it starts with a capital there
+			if hasButton {
+				assert.Contains(c, banner, "under Regions")
+			}
 		}
 	})
 }

@@ -2,7 +2,7 @@ package console
 
 import "regexp"
 
-// buttons lists the commands in the API's messages for which the console has a page.
+// buttons lists the commands in the API's messages for which the console has a page. The narrower of two patterns comes first.
 var buttons = []struct {
 	command *regexp.Regexp
 	instead string
@@ -14,11 +14,13 @@ var buttons = []struct {
 	{regexp.MustCompile(`run:\s+weir reset --policy \S+ NAME=VALUE`), `use "Reset" on their page`},
 	{regexp.MustCompile(`see weir override list \S+`), "the policy's page lists them"},
 	{regexp.MustCompile(`weir policy list shows the ids`), "Policies lists the ids"},
-	{regexp.MustCompile(`run:?\s+weir region (drain|remove)( [^\s,]+)?`), "$1 it under Regions"},
+	{regexp.MustCompile(`run:\s+weir region remove WRONG_NAME`), "remove the region with the wrong name under Regions"},
+	{regexp.MustCompile(`run:\s+weir region (drain|remove) .*`), "$1 it under Regions"},
+	{regexp.MustCompile(`run weir region (drain|remove)( [^\s,]+)?`), "$1 it under Regions"},
 
 	{regexp.MustCompile(`use --shorten to replace it`), "to shorten it, unblock first"},
 	{regexp.MustCompile(`weir block list shows all blocks`), "it may have ended"},
-	{regexp.MustCompile(`run:\s+weir customer list --no-limit`), `choose "Without a limit" under Customers`},
+	{regexp.MustCompile(`(run:|see)\s+weir customer list --no-limit`), `choose "Without a limit" under Customers`},
 	{regexp.MustCompile(`weir customer list shows the ids|see weir customer list`), "search under Customers"},
 	{regexp.MustCompile(`with weir customer list, or add the customer with weir customer set`), "under Customers, or add the customer there"},
 	{regexp.MustCompile(`see weir customer show`), "the customer's page lists the keys"},

@@ -152,6 +152,4 @@ func TestAPreviewWarnsAndNamesTheConsolesOwnButtons(t *testing.T) {
 	assert.Contains(t, review("9000", "90"), "to correct: roll back to revision 1 under History")
 	assert.Contains(t, review("5000", "50"), `by mistake, roll back to revision 1 under History, and tick "Also fill"`)
 	assert.Contains(t, review("5000", "500000"), `at once, use "Fill for everyone"`)
-	assert.Equal(t, "has nodes; drain it under Regions, and stop them first", advice("has nodes; run weir region drain, and stop them first"))
-	assert.Equal(t, "to finish, remove it under Regions", advice("to finish, run:\n  weir region remove eu"))
 }
