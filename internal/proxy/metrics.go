@@ -88,7 +88,7 @@ func newModelMetrics(with promauto.Factory) modelMetrics {
 		refusals: counters(with.NewCounterVec(prometheus.CounterOpts{
 			Name: "weir_proxy_model_refusals_total", Help: "Requests that weir proxy --meter-tokens has answered itself, by the code of its error.",
 		}, []string{"code"}), "UNKNOWN_KEY", "UNKNOWN_ROUTE", "INVALID_REQUEST", "RATE_LIMITED", "QUOTA_EXCEEDED", "MISSING_KEY", "BLOCKED", "UNAVAILABLE", "BAD_GATEWAY"),
-		outOfBudget: with.NewCounter(prometheus.CounterOpts{Name: "weir_proxy_model_streams_denied_total", Help: "Streams of a model that a quota has ended."}),
+		outOfBudget: with.NewCounter(prometheus.CounterOpts{Name: "weir_proxy_model_streams_denied_total", Help: "Streams of a model that a quota or a revoked key has ended."}),
 	}
 }
 

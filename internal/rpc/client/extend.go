@@ -56,6 +56,7 @@ func (x *Extensible) Extend(units map[string]int64) (denial *weirv1.CheckRespons
 	case err != nil && uncharged: // Settle charges the costs
 		return nil
 	case err != nil: // it must not charge them twice
+		x.client.finishes.CountUnbilled(finishes.Unanswered)
 		x.add(x.latest(), units)
 		return nil
 	case res.GetAllowed():
