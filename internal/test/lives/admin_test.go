@@ -18,7 +18,7 @@ func (c catalog) document() string {
 	for _, o := range offers {
 		fmt.Fprintf(&text, "- {id: %s, meter: %s, key: customer, onMissingKey: skip, algorithm: quota, onStoreFailure: %s, soft: %t, shadow: %t, notifyAt: %s",
 			o.id, o.meter, c.onStoreFailure, o.soft, o.shadow, strings.ReplaceAll(fmt.Sprint(o.notifyAt), " ", ", "))
-		fmt.Fprintf(&text, ", limit: %d", c.limits[o.id])
+		fmt.Fprintf(&text, ", limit: %d, breakdown: route", c.limits[o.id])
 		switch o.meter {
 		case creditsMeter:
 			text.WriteString(", period: lifetime")

@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/node/breakdowns"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
@@ -33,6 +34,8 @@ type cluster struct {
 	unmatched interface{ Inc() } // the counter of unmatched corrections in metrics
 	newStore  func() regional.Store
 	denied    deniedChecks
+	// breakdownsInDoubt says that a fault may have left a remainder.
+	breakdownsInDoubt bool
 
 	regions     atomic.Pointer[map[string]*region]
 	killed      sync.Map                    // set of the names of former regions
@@ -123,6 +126,7 @@ func (c *cluster) killRegion(name string) {
 	}
 	for i := range r.nodes {
 		r.nodes[i].Load().Close()
+		c.reportBreakdowns(r.nodes[i].Load())
 	}
 }
 
@@ -133,6 +137,7 @@ func (c *cluster) newNode(region string, i int, r *redis) *node {
 	wires := link{cluster: c, region: region, node: n}
 	n.Limiter = regional.New(regional.Config{
 		Region: region, Node: nodeName(region, i), Store: connect(r, n), Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
+		Breakdowns: breakdowns.NewTally(nil, 0),
 	})
 	calls := n.Limiter.Calls
 	calls.KeepDenials(c.denied.add)
@@ -150,6 +155,7 @@ func (c *cluster) restartNode(name string, i int, kill bool) {
 	old := r.nodes[i].Swap(nil)
 	old.killed.Store(kill)
 	old.Close()
+	c.reportBreakdowns(old)
 	next := c.newNode(name, i, &r.redis)
 	for record := range old.Customers.All() {
 		next.Customers.Put(record)

@@ -88,6 +88,7 @@ func (l *life) compare() {
 	l.compareRows()
 	l.compareLists()
 	l.compareDays()
+	l.compareBreakdowns()
 	l.compareEvents()
 	l.compared = true
 }

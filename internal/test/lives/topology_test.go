@@ -47,6 +47,7 @@ func (l *life) restore(position int, meanwhile func()) {
 	l.tell("the database loses its last %d writes", l.cluster.usageRows.position()-position)
 	l.cluster.stopCoordinator()
 	l.cluster.usageRows = l.cluster.usageRows.upTo(position)
+	l.cluster.breakdownsInDoubt = true
 	l.oracle.events.possible = slices.Concat(l.oracle.events.passed, l.oracle.events.possible)
 	l.oracle.events.passed = nil // the next comparison adds them again, so each restore would double them
 	for _, a := range l.oracle.accounts {
