@@ -127,3 +127,23 @@ func BenchmarkSend(b *testing.B) {
 		b.ReportMetric(large/small, "ratio")
 	}
 }
+
+func TestAnOverageStaysSoftAfterAMoveToAHardPlan(t *testing.T) {
+	t.Parallel()
+	j := newInvoiceJob(t, "leaver", "upgrader", "hard")
+	j.rows[2].Policy = "free"
+	require.NoError(t, j.runAfter(0))
+
+	j.rows[0].Policy = "free"
+	j.rows[1].Policy = "large"
+	j.rows[1].Overage = 0
+	require.NoError(t, j.runAfter(time.Minute))
+
+	j.rows[1].Overage = 8 // past the hard limit
+	j.now = j.now.Add(2 * day)
+	out, err := j.output(dryRun)
+	require.NoError(t, err)
+	assert.Regexp(t, `"leaver".*"overage":10,"final":true.*"policy":"free","soft":true`, out)
+	assert.Regexp(t, `"upgrader".*"overage":8,.*"soft":false`, out)
+	assert.Regexp(t, `"hard".*"overage":30,.*"soft":false`, out)
+}

@@ -74,6 +74,8 @@ type entry struct {
 	// Policy and Soft are absent in an entry of the script.
 	Policy string `json:"policy,omitempty"`
 	Soft   *bool  `json:"soft,omitempty"`
+	// SoftPolicy is the latest soft policy under which the total had its overage.
+	SoftPolicy string `json:"softPolicy,omitempty"`
 	// Replaces is the overage that the billing system had before this total, or nil if that is in doubt.
 	Replaces *int64 `json:"replaces,omitempty"`
 	// EventTime dates the total for Stripe, in Unix seconds.
@@ -113,9 +115,17 @@ func (e *entry) replace(r *row, key string, version int64) {
 	e.describe(r)
 }
 
+// describe keeps an overage soft whose customer has moved to a hard plan, since they would otherwise not pay it.
 func (e *entry) describe(r *row) {
+	switch {
+	case r.Overage > 0 && r.soft:
+		e.SoftPolicy = r.Policy
+	case r.Overage == 0 || r.Policy == e.SoftPolicy:
+		e.SoftPolicy = ""
+	}
+
 	e.Policy = r.Policy
-	e.Soft = new(r.soft)
+	e.Soft = new(r.soft || e.SoftPolicy != "")
 }
 
 // update adds an export's rows, and returns how many it holds back.

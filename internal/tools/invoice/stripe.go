@@ -31,6 +31,8 @@ type Stripe struct {
 	// These are set by open.
 	meter stripeMeter
 	ids   map[string]string
+	// holders counts the customers with each Stripe id.
+	holders map[string]int
 }
 
 // open puts the meter's id into the identity, since a sandbox has the same URL as the live account.
@@ -46,6 +48,10 @@ func (s *Stripe) open(ctx context.Context) (identity string, err error) {
 	s.ids, err = s.ReadIDs(ctx, s.Attribute)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the customers' Stripe ids: %w", err)
+	}
+	s.holders = map[string]int{}
+	for _, id := range s.ids {
+		s.holders[id]++
 	}
 	return s.URL + " " + s.meter.ID, nil
 }
@@ -78,6 +84,8 @@ func (s *Stripe) prepare(e *entry, _ []byte, now time.Time) (request, *refusal) 
 		return nil, nil
 	case !strings.HasPrefix(id, "cus_"):
 		return reject("the customer has no Stripe id; set it with weir customer set CUSTOMER %s=cus_ID", s.Attribute)
+	case s.holders[id] > 1:
+		return reject("%d customers have the Stripe id %s, and Stripe would bill only one of their totals; leave the id to one, and bill the others by hand", s.holders[id], id)
 	case t.End == nil || !t.End.Equal(t.End.Truncate(day)):
 		return reject("the period does not end at 00:00 UTC, so the total could land in another of Stripe's periods; keep the quota in UTC, and bill this period by hand")
 	case finalised:

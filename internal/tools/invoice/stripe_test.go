@@ -200,6 +200,21 @@ func TestOnlyAnOverageToChargeNeedsAStripeID(t *testing.T) {
 	assert.Equal(t, []int64{10}, f.values("cus_paying"))
 }
 
+func TestCustomersWithOneStripeIDDoNotReplaceEachOthersTotals(t *testing.T) {
+	t.Parallel()
+	j, f, ids := newStripeJob(t, "shop", "branch", "other")
+	ids["branch"] = ids["shop"]
+	err := j.runAfter(0)
+	require.ErrorContains(t, err, "2 customers have the Stripe id cus_shop")
+	require.ErrorContains(t, err, "still due: 2")
+	assert.Empty(t, f.values("cus_shop"))
+
+	ids["branch"] = "cus_branch"
+	require.NoError(t, j.runAfter(time.Minute))
+	assert.Equal(t, []int64{10}, f.values("cus_shop"))
+	assert.Equal(t, []int64{20}, f.values("cus_branch"))
+}
+
 func TestATotalThatStripeWouldNotBillStaysDue(t *testing.T) {
 	t.Parallel()
 	j, f, _ := newStripeJob(t, "same", "more", "berlin")
