@@ -30,16 +30,19 @@ type pathReader struct {
 	// profile holds the reader's exports. Every shell reads it first.
 	profile string
 	weir    *harness.Process
-	node2   string
+	// node2 and frontend2 are the second machine's.
+	node2, frontend2 string
 }
 
 // followPath continues after one-machine.md, with its database, token and policies.
 func (m *machine) followPath(t *testing.T, weir *harness.Process, postgres *harness.Postgres, redis *harness.Redis) {
 	t.Helper()
-	r := &pathReader{machine: m, t: t, weir: weir, node2: testenv.Address(t), profile: filepath.Join(m.Dir, "profile")}
+	r := &pathReader{machine: m, t: t, weir: weir, node2: testenv.Address(t), frontend2: testenv.Address(t), profile: filepath.Join(m.Dir, "profile")}
 	r.local = []string{
 		"postgres://weir@localhost/weir", "'" + postgres.URL + "'",
-		"eu-west --redis localhost:6379", "eu-west --redis $SECOND_REDIS", "localhost:6379", redis.Addr,
+		"eu-west --redis localhost:6379 --snapshot snapshot.json --app http://localhost:3000",
+		"eu-west --redis $SECOND_REDIS --snapshot snapshot.json " + m.appFlags(t, r.frontend2),
+		"localhost:6379", redis.Addr, "snapshot.json --app http://localhost:3000", "snapshot.json " + m.appFlags(t, m.frontend),
 		"127.0.0.1:8080", m.coordinator, "m1.example:8080", m.coordinator, "m1.example:7946", m.gossip,
 		"127.0.0.1:8081", m.node, "m1.example:8081", m.node, "m2.example:8081", r.node2,
 		"localhost:8000", m.frontend, "0.0.0.0", "127.0.0.1", "scp ", "cp ", "m1.example:weir/", "../", "300ms", "2s",
@@ -85,6 +88,11 @@ func (r *pathReader) awaitPlan(customer, policy string) {
 	r.await("weir explain "+customer+" --server $NODE | grep -oE '^("+policy+"|other-plans) '", "^"+policy+"$")
 }
 
+func (r *pathReader) awaitLimits(site string) {
+	r.t.Helper()
+	r.await("curl -si http://"+site+"/orders", `(?i)ratelimit: "address"`)
+}
+
 func (r *pathReader) restart(name, serve string) {
 	r.weir.Stop()
 	r.weir = r.run(r.t, name, serve, r.ports...)
@@ -102,8 +110,11 @@ func (r *pathReader) turnOnTLS() {
 
 	r.remember(block("Check the protection"))
 	r.await("weir explain probe=1 --server $NODE --token-file gateway.token", "allowed")
-	r.runProxy(t, r.frontend, block("Connect the proxy"))
 	page.Section(t, "Check the protection").Run(t, r.shell...)
+
+	separate := testenv.Address(t)
+	defer r.runProxy(t, separate, block("Connect the proxy")).Stop()
+	r.awaitLimits(separate)
 }
 
 func (r *pathReader) addRegion() {
@@ -141,6 +152,8 @@ func (r *pathReader) addRegion() {
 	r.await("weir policy get pro-monthly", "borrowWait")
 	r.await("weir explain acme --server $NODE2", "999998 of")
 	section.Run(t, r.shell...)
+	r.awaitLimits(r.frontend)
+	r.awaitLimits(r.frontend2)
 	r.await("weir doctor", "processes: 3, .* errors: 0")
 }
 

@@ -25,8 +25,10 @@ func TestGuide(t *testing.T) {
 // followGuide types the guide's commands, before a model server that has its model.
 func followGuide(t *testing.T, app string) {
 	t.Helper()
-	s := openShop(t, "eu")
-	address := testenv.Address(t)
+	port := testenv.Port(t)
+	coordinator := harness.Host{}.Address(port)
+	node := "http://" + harness.Host{}.Address(port+1)
+	address := harness.Host{}.Address(port + 8)
 	page := guide.Read(t, "../../../docs/guides/language-model-budgets.md").Section(t, "Sell tokens")
 	files := page.Blocks(t, "yaml")
 
@@ -34,18 +36,23 @@ func followGuide(t *testing.T, app string) {
 		return fmt.Sprintf("for _ in {1..600}; do %s | grep -q %s && break; sleep 0.2; done;", command, text)
 	}
 	page = page.Replace(
-		"localhost:8000", address, ":8000", address, "http://localhost:11434", app,
+		"localhost:8000", address, "http://localhost:11434", app,
 		"policies.yaml", file(t, files[0]), "prices.yaml", file(t, files[1]),
-		"sleep 1;", until("weir explain --api-key key-of-ben 'route=POST /v1/messages' --server "+s.nodes[0].URL+" 2>&1", "1000.of"),
+		"sleep 1;", until("weir explain --api-key key-of-ben 'route=POST /v1/messages' --server "+node+" 2>&1", "1000.of"),
 		"sleep 5;", until("weir usage export 2>&1", "ben"),
 	)
 
-	env := append(s.Command(t.Context()).Env, "PATH="+filepath.Dir(s.Binary)+":"+os.Getenv("PATH"))
+	env := []string{"WEIR_SERVER=http://" + coordinator, "PATH=" + guide.Build(t, "cmd/weir") + ":" + os.Getenv("PATH")}
 	start := exec.CommandContext(t.Context(), "bash", "-c", "exec "+page.Blocks(t, "sh")[0])
-	start.Env = append([]string{"WEIR_ADMIN_LISTEN=127.0.0.1:0", "WEIR_CHECK_TIMEOUT=30s", "WEIR_NODE=" + s.nodes[0].URL}, env...)
-	proxy := testenv.StartProcess(t, start, address)
+	start.Env = append([]string{
+		fmt.Sprint("WEIR_PORT=", port), "WEIR_APP_LISTEN=" + address, "WEIR_ADMIN_LISTEN=127.0.0.1:0",
+		"WEIR_CHECK_TIMEOUT=30s", "WEIR_STORE_DEADLINE=5s", "WEIR_APP_SHUTDOWN_DELAY=0s",
+	}, env...)
+	dev := testenv.StartProcess(t, start, address)
+	require.Eventually(t, func() bool { return strings.Contains(dev.Output(t), "Weir is up") }, stuckAfter, poll)
+
 	page.Run(t, env...)
-	assert.NotContains(t, proxy.Output(t), "WARN", "the policies need not have every unit")
+	assert.NotRegexp(t, `WARN.*(unit|cost)`, dev.Output(t), "the policies need not have every unit")
 }
 
 func TestMistakenFlags(t *testing.T) {

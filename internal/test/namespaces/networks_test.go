@@ -64,11 +64,11 @@ func addDocker(machines ...*machine) {
 	}
 }
 
-// secondRegionGuide leaves out TLS and tokens, which TestOneMachineGuide covers.
+// secondRegionGuide leaves out TLS, tokens and the app, which TestOneMachineGuide covers.
 func secondRegionGuide(t *testing.T) guide.Page {
 	t.Helper()
 	return guide.Read(t, "../../../docs/regions.md").Section(t, "Add a second region").Replace(
-		"\\\n", "", "https://", "http://", "--auth required", "--auth none",
+		"\\\n", "", "https://", "http://", "--auth required", "--auth none", " --app http://localhost:3000", "",
 		"--tls-cert weir.pem --tls-key weir.key --tls-ca ca.pem", "")
 }
 
