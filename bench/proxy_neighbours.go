@@ -128,20 +128,23 @@ func (n *neighbours) borrow() {
 	}
 }
 
-// watchUsage records the longest time in which the honest customers' bills did not grow.
+// watchUsage records the longest time in which the honest customers' bills were behind the app's books, and did not grow.
 func (n *neighbours) watchUsage(ctx context.Context) {
 	var before int64
 	grew := time.Now()
 	repeatUntil(ctx, time.Second, func() {
+		books := n.app.owedByKey()
 		bills := n.Bills("requests")
-		var sum int64
+		var served, billed int64
 		for customer := range siteCustomers {
-			sum += bills[exportedName(n.key("customer", customer))]
+			key := n.key("customer", customer)
+			served += books[key]["requests"]
+			billed += bills[exportedName(key)]
 		}
 
 		n.usagePause = max(n.usagePause, time.Since(grew))
-		if sum > before {
-			before = sum
+		if billed > before || billed >= served {
+			before = billed
 			grew = time.Now()
 		}
 	})
