@@ -34,8 +34,8 @@ const (
 	maxAddedMillis   = 2
 )
 
-// tokenPolicies are those of the guide, with limits that no load reaches.
-const tokenPolicies = `x-common: &common { key: customer, onStoreFailure: closed }
+// modelPolicies are those of the guide, with limits that no load reaches.
+const modelPolicies = `x-common: &common { key: customer, onStoreFailure: closed }
 policies:
   - { <<: *common, id: requests, limit: 1000000/min }
   - { <<: *common, id: tokens, unit: tokens, limit: 1000000000/min }
@@ -69,7 +69,7 @@ func tokenCosts(t *lab.Trial, f *lab.Flags) {
 
 	app := httptest.NewServer(&modelserver.Server{Pace: tokenPace, Suffix: "s"})
 	defer app.Close()
-	c := lab.Start(t, *weir, managed(lab.Layout{Regions: 1, Nodes: 1, Policies: tokenPolicies}))
+	c := lab.Start(t, *weir, managed(lab.Layout{Regions: 1, Nodes: 1, Policies: modelPolicies}))
 	c.Weir("customer", "import", writeFile(c, "customers.csv", "id,apiKey\nben,"+modelKey))
 
 	direct := &modelFront{name: "the app", url: app.URL}

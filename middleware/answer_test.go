@@ -143,13 +143,13 @@ func TestACorrectionAfterTheAnswerReturnsNothingTwice(t *testing.T) {
 			got := billsOf(t, middleware.Config{}, func(l *middleware.Limiter) {
 				get(l.HTTP(http.NotFoundHandler()), "/", func(r *http.Request) { r.Header.Set("Connect-Timeout-Ms", "0") }) // it pays, so that nothing is cut off at 0
 
-				var later func() error
+				handled := make(chan context.Context, 1)
 				get(l.HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					later = func() error { return c.later(r.Context()) }
+					handled <- r.Context()
 					w.WriteHeader(c.status)
 				})), "/")
 				time.Sleep(time.Second)
-				assert.NoError(t, later())
+				assert.NoError(t, c.later(<-handled))
 			})
 			assert.Equal(t, c.want, bills{got.rate - 1, got.byDefault - 1, got.plan - 1, got.all - 1, got.rows - 10})
 		})

@@ -54,7 +54,8 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			r = r.WithContext(ctx)
 		}
 		if l.config.Corrections {
-			r = r.WithContext(a.Attach(ctx))
+			ctx = a.Attach(ctx)
+			r = r.WithContext(ctx)
 		}
 
 		if isProxy { // it reports the status, and keeps the headers through a 1xx
@@ -71,7 +72,7 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 		w = l.writerFor(next, w, r, a, needsStatus)
 		if needsStatus {
 			watch := &statusWatch{limiter: l, admission: a, request: r, began: began, outer: w}
-			watch.serve(next)
+			watch.serve(ctx, next)
 			return
 		}
 		next.ServeHTTP(w, r)

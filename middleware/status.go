@@ -50,7 +50,7 @@ type statusWatch struct {
 }
 
 // serve runs an HTTP handler, and reports the status of its response.
-func (s *statusWatch) serve(next http.Handler) {
+func (s *statusWatch) serve(ctx context.Context, next http.Handler) {
 	s.watchEcho()
 	w := beforeResponse(s.outer, s.record)
 	if httpfields.IsGRPC(s.request.Header) {
@@ -60,7 +60,7 @@ func (s *statusWatch) serve(next http.Handler) {
 	}
 
 	panicked := true
-	defer func(ctx context.Context) { s.finish(ctx, panicked) }(s.request.Context())
+	defer func() { s.finish(ctx, panicked) }()
 	next.ServeHTTP(w, s.request)
 	panicked = false
 }

@@ -161,7 +161,7 @@ func receiveWebhooks(t *testing.T, secretFile string) (url string, events chan w
 		assert.NoError(t, verifier.Verify(body, r.Header))
 		var event webhookEvent
 		assert.NoError(t, json.Unmarshal(body, &event))
-		if slices.Contains(event.Data["customer"].([]any), "contoso") {
+		if customer, _ := event.Data["customer"].([]any); slices.Contains(customer, "contoso") {
 			events <- event
 		}
 	}))

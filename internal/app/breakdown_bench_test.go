@@ -118,6 +118,7 @@ func BenchmarkBreakdownsOfManyCustomers(b *testing.B) {
 	awaitReady(b, "http://"+listen)
 	coordinator := internalv1connect.NewBreakdownReportServiceClient(http.DefaultClient, "http://"+listen)
 	reportAll := func(b *testing.B) {
+		b.Helper()
 		for some := range slices.Chunk(sheets, 250) { // about what a node sends at once
 			_, err := coordinator.ReportBreakdowns(b.Context(), wire.BreakdownReport(some))
 			require.NoError(b, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"net/http"
@@ -94,7 +95,7 @@ func (g *onceGuard) run(ctx context.Context, h handler, r *request, id string, a
 // submissionID is the same only if one user sends the same values from one view of a page.
 func submissionID(r *request) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", r.user.Name, r.URL.RequestURI(), r.PostForm.Encode()))
-	return fmt.Sprintf("%x", sum[:12])
+	return hex.EncodeToString(sum[:12])
 }
 
 func sentForms(r *request) []string {

@@ -78,7 +78,7 @@ func audit(t *testing.T, rows policystore.Backend) {
 	equal(t, list(policystore.AuditQuery{Actor: "BOB"}), all[6:8])
 	equal(t, list(policystore.AuditQuery{Subject: "x", OrSubjects: []string{"y"}, OrValues: key[1:]}), append(all[:6:6], all[10]))
 	equal(t, s.Record(ctx, []policystore.AuditEntry{{Kind: policystore.AuditReset, Action: "reset", Subject: "a"}}), nil)
-	equal(t, list(policystore.AuditQuery{Actor: policystore.Anonymous}), []string{" reset reset a - -"})
+	equal(t, list(policystore.AuditQuery{Actor: policystore.Anonymous}), []string{" reset reset a - -"}) //nolint:dupword // the action and the kind
 	equal(t, s.Record(ctx, []policystore.AuditEntry{{Actor: "Émile", Kind: policystore.AuditReset, Action: "reset", Subject: "a"}}), nil)
 	equal(t, list(policystore.AuditQuery{Actor: "Émile"}), []string{"Émile reset reset a - -"})
 	_, _, err := s.Audit(ctx, policystore.AuditQuery{Kinds: []string{"policies"}})

@@ -73,14 +73,11 @@ func (c *Config) Run(ctx context.Context) error {
 	if err := app.CheckBind(bind); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	policies, err := quota.Parse(devPolicies)
+	rows, err := rowsWithPolicies(ctx)
 	if err != nil {
 		return err
 	}
-	rows := control.InMemory()
-	if _, err := control.New(control.Config{Rows: rows}).Policies.Apply(ctx, policystore.Change{Policies: policies, Author: "weir dev", Message: "examples"}); err != nil {
-		return err
-	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	listener := func(i int) string { return net.JoinHostPort(bind, strconv.Itoa(c.Port+i)) }
 	address := func(i int) string { return app.OnThisHost(listener(i)) }
@@ -143,6 +140,18 @@ func (c *Config) Run(ctx context.Context) error {
 		return sim.play(ctx)
 	})
 	return c.withPortRemedy(group.Wait())
+}
+
+// rowsWithPolicies returns a database in memory with the example policies.
+func rowsWithPolicies(ctx context.Context) (control.Rows, error) {
+	rows := control.InMemory()
+	policies, err := quota.Parse(devPolicies)
+	if err != nil {
+		return rows, err
+	}
+
+	_, err = control.New(control.Config{Rows: rows}).Policies.Apply(ctx, policystore.Change{Policies: policies, Author: "weir dev", Message: "examples"})
+	return rows, err
 }
 
 // announce prints where to start. Address 0 is the coordinator's, and the regions follow.

@@ -183,7 +183,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		assert.Equal(t, ollama.Model, r.model)
 		if ollama.Stream {
-			assert.Equal(t, true, ollama.Options.(map[string]any)["include_usage"])
+			assert.Subset(t, ollama.Options, map[string]any{"include_usage": true})
 		}
 	})
 }

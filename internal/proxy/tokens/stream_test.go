@@ -25,11 +25,11 @@ func anyRoom(int64) bool { return true }
 func anyBudget(map[string]int64) *weirv1.CheckResponse { return nil }
 
 // answered returns a call whose request has some fields, and the body that its caller gets.
-func answered(t testing.TB, path, fields string, answer io.Reader, room Room, budget Budget) (*Call, io.Reader) {
-	t.Helper()
-	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(`{`+fields+`}`))
+func answered(tb testing.TB, path, fields string, answer io.Reader, room Room, budget Budget) (*Call, io.Reader) {
+	tb.Helper()
+	r := httptest.NewRequestWithContext(tb.Context(), http.MethodPost, path, strings.NewReader(`{`+fields+`}`))
 	call, problem := new(Meter).Read(r, room)
-	require.Nil(t, problem)
+	require.Nil(tb, problem)
 	call.reserved.input = estimatedInput
 	call.Rewrite(r)
 	_, _ = io.Copy(io.Discard, r.Body)
@@ -38,7 +38,7 @@ func answered(t testing.TB, path, fields string, answer io.Reader, room Room, bu
 	if strings.Contains(fields, `"stream":true`) {
 		res.Header.Set("Content-Type", "text/event-stream")
 	}
-	require.NoError(t, call.Receive(res, budget))
+	require.NoError(tb, call.Receive(res, budget))
 	return call, res.Body
 }
 

@@ -39,7 +39,7 @@ func (a *Answer) billedByDefault() bool {
 }
 
 func (a *Answer) addTo(m *weirv1.FinishedCheck) {
-	m.Status = int32(min(a.Status, maxStatus)) //nolint:gosec // it has three digits
+	m.Status = int32(min(a.Status, maxStatus))
 	m.Replayed = a.Replayed
 	m.BillErrors = a.BillErrors
 }

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -153,7 +154,7 @@ func startLlama(t *testing.T, weights string) (url string) {
 	url = "http://" + harness.Host{}.Address(port)
 
 	server, err := testenv.Group(t).Start(harness.Program{Name: "llama.cpp", Env: []string{"HOME=" + t.TempDir()}, Args: []string{
-		"llama-server", "--model", weights, "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--offline",
+		"llama-server", "--model", weights, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--offline",
 		"--threads", "1", "--ctx-size", "2048", "--embeddings", "--pooling", "mean",
 	}})
 	require.NoError(t, err)

@@ -17,11 +17,11 @@ type Endpoint struct {
 	Token string
 }
 
-func (p *Endpoint) open(context.Context) (string, error) { return p.URL, nil }
+func (p *Endpoint) open(context.Context) (string, error) { return p.URL, nil } //nolint:unparam // for Receiver
 
 func (*Endpoint) checkReviews([]row, map[string]bool, time.Time) error { return nil }
 
-func (p *Endpoint) prepare(e *entry, body []byte, _ time.Time) (request, *refusal) {
+func (p *Endpoint) prepare(e *entry, body []byte, _ time.Time) (request, *refusal) { //nolint:unparam // for Receiver
 	header := http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {e.Key}}
 	if p.Token != "" {
 		header.Set("Authorization", "Bearer "+p.Token)

@@ -136,11 +136,11 @@ func (*source) Soft(_ context.Context, policy string, _ time.Time) (bool, error)
 type option func(*invoice.Job)
 
 func warning(texts ...string) option {
-	return func(job *invoice.Job) { job.Source.(*source).warnings = texts }
+	return func(job *invoice.Job) { job.Source.(*source).warnings = texts } //nolint:errcheck // the test has set it
 }
 
 func endpoint(change func(*invoice.Endpoint)) option {
-	return func(job *invoice.Job) { change(job.Receiver.(*invoice.Endpoint)) }
+	return func(job *invoice.Job) { change(job.Receiver.(*invoice.Endpoint)) } //nolint:errcheck // the test has set it
 }
 
 func retries(n uint) option { return func(job *invoice.Job) { job.Retries = n } }

@@ -178,7 +178,7 @@ func TestStripesMeterIsChecked(t *testing.T) {
 	f.change(func() { f.meterID = "mtr_sandbox" })
 	require.ErrorContains(t, j.runAfter(0), "for another --url or Stripe meter")
 
-	j.receiver.(*invoice.Stripe).Event = "overgae"
+	j.receiver.(*invoice.Stripe).Event = "overgae" //nolint:errcheck // the test has set it
 	require.ErrorContains(t, j.runAfter(0), `no active meter with the event name "overgae"`)
 }
 
@@ -228,7 +228,7 @@ func TestATotalThatStripeWouldNotBillStaysDue(t *testing.T) {
 	require.ErrorContains(t, err, "still due: 2")
 	assert.Equal(t, []int64{20}, f.values("cus_more"))
 
-	j.receiver.(*invoice.Stripe).GracePeriod = 60 * day
+	j.receiver.(*invoice.Stripe).GracePeriod = 60 * day //nolint:errcheck // the test has set it
 	require.ErrorContains(t, j.runAfter(33*day), "Stripe accepts no further event")
 }
 

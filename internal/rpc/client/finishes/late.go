@@ -100,10 +100,12 @@ func (q *Queue) addLateLocked(ctx context.Context, c *weirv1.FinishedCheck) {
 		q.loseLocked(ctx, &entry{Item: Item{Check: c}}, err)
 		return
 	}
-	q.refillSoonLocked() //nolint:contextcheck // a batch belongs to no single request
+	q.refillSoonLocked()
 }
 
 // refillSoonLocked moves late charges into the lane from another goroutine, since the lane itself may be the caller.
+//
+//nolint:contextcheck // a batch belongs to no single request
 func (q *Queue) refillSoonLocked() {
 	if q.late.refilling || q.late.empty() || q.late.inLane >= lateInLane {
 		return

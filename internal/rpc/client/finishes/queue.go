@@ -213,7 +213,7 @@ func (q *Queue) concludeLocked(ctx context.Context, e *entry, err error) (dealtW
 
 func (q *Queue) giveUpLocked(ctx context.Context, e *entry, cause error) {
 	q.loseLocked(ctx, e, cause)
-	q.removeLocked(e, cause) //nolint:contextcheck // a batch belongs to no single request
+	q.removeLocked(e, cause)
 }
 
 func (q *Queue) loseLocked(ctx context.Context, e *entry, cause error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -16,8 +17,9 @@ import (
 const (
 	// Word is the text of each token.
 	Word = " river"
-	// Input is what each request's input counts, of which Cached is cached.
-	Input  = 12
+	// Input is what each request's input counts.
+	Input = 12
+	// Cached is the cached part of Input.
 	Cached = 4
 	// Opening is the input in Anthropic's message_start, where Ollama sends an estimate.
 	Opening = 5
@@ -104,7 +106,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	a := apis[r.URL.Path]
 	tokens := cmp.Or(request.Max, request.MaxOutput, s.Tokens)
-	fill := strings.NewReplacer("TEXT", strings.Repeat(Word, tokens), "OUTPUT", fmt.Sprint(tokens), "TOTAL", fmt.Sprint(Input+tokens))
+	fill := strings.NewReplacer("TEXT", strings.Repeat(Word, tokens), "OUTPUT", strconv.Itoa(tokens), "TOTAL", strconv.Itoa(Input+tokens))
 	if !request.Stream {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = fill.WriteString(w, a.whole)
