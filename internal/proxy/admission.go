@@ -34,6 +34,8 @@ type admission struct {
 	refused, closed *prometheus.CounterVec
 	connections     prometheus.Gauge
 	log             throttle.Log
+	// turns is nil without a node in the process.
+	turns *turns
 }
 
 // Serve runs a server of NewServer within the process's limits of memory and file descriptors, and registers the metrics of that.
@@ -48,7 +50,12 @@ func (p *Proxy) Serve(server *http.Server, l net.Listener, reg prometheus.Regist
 	if p.config.BesideNode {
 		process = process.part(2)
 	}
-	return server.Serve(newAdmission(server, callersPart(process), reg).listener(l))
+
+	a := newAdmission(server, callersPart(process), reg)
+	if p.config.BesideNode {
+		a.turns = newTurns()
+	}
+	return server.Serve(a.listener(l))
 }
 
 // newAdmission puts an admission before the server's handler. The server must accept from its listener.

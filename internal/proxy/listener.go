@@ -96,6 +96,7 @@ func (c *callerConn) begin(r *http.Request) {
 // Read ends a head that has too many lines. One read may include the start of a body, so its lines
 // count only when net/http asks for more of the head. The handler counts the rest exactly.
 func (c *callerConn) Read(p []byte) (int, error) {
+	defer c.admission.turns.await()
 	if !c.inHead.Load() {
 		return c.Conn.Read(p)
 	}
