@@ -80,7 +80,7 @@ func audit(t *testing.T, rows policystore.Backend) {
 	equal(t, s.Record(ctx, []policystore.AuditEntry{{Kind: policystore.AuditReset, Action: "reset", Subject: "a"}}), nil)
 	equal(t, list(policystore.AuditQuery{Actor: policystore.Anonymous}), []string{" reset reset a - -"}) //nolint:dupword // the action and the kind
 	equal(t, s.Record(ctx, []policystore.AuditEntry{{Actor: "Émile", Kind: policystore.AuditReset, Action: "reset", Subject: "a"}}), nil)
-	equal(t, list(policystore.AuditQuery{Actor: "Émile"}), []string{"Émile reset reset a - -"})
+	equal(t, list(policystore.AuditQuery{Actor: "Émile"}), []string{"Émile reset reset a - -"}) //nolint:dupword // the action and the kind
 	_, _, err := s.Audit(ctx, policystore.AuditQuery{Kinds: []string{"policies"}})
 	fails(t, err, quota.ErrInvalid)
 }

@@ -105,7 +105,7 @@ func (q *Queue) addLateLocked(ctx context.Context, c *weirv1.FinishedCheck) {
 
 // refillSoonLocked moves late charges into the lane from another goroutine, since the lane itself may be the caller.
 //
-//nolint:contextcheck // a batch belongs to no single request
+//nolint:contextcheck,nolintlint // a batch belongs to no single request
 func (q *Queue) refillSoonLocked() {
 	if q.late.refilling || q.late.empty() || q.late.inLane >= lateInLane {
 		return
