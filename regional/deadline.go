@@ -15,6 +15,8 @@ type deadline struct {
 	waitsEnd time.Time
 	// margin is the time that the caller has left after waitsEnd.
 	margin time.Duration
+	// patient says that the deadline is only for other regions. The store has its own.
+	patient bool
 }
 
 func deadlineOf(ctx context.Context) deadline {
@@ -23,7 +25,7 @@ func deadlineOf(ctx context.Context) deadline {
 		return deadline{}
 	}
 	margin := min(cluster.MaxAnswerMargin, time.Until(at)/3)
-	return deadline{at.Add(-margin), margin}
+	return deadline{at.Add(-margin), margin, ctx.Value(take.PatientKey{}) != nil}
 }
 
 // forWaits returns the context in which to wait for other regions and other checks.
@@ -38,7 +40,7 @@ func (d deadline) forWaits(ctx context.Context) (context.Context, context.Cancel
 // If the store has answered this check before, that call is awaited: a busy node would miss so short a time, and admit what the store has just refused.
 func (d deadline) forStore(ctx context.Context, hasAnswered bool) context.Context {
 	switch {
-	case d.waitsEnd.IsZero():
+	case d.waitsEnd.IsZero(), d.patient:
 		return ctx
 	case time.Until(d.waitsEnd) > d.margin:
 		return take.WithDeadline(ctx, d.waitsEnd)

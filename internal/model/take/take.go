@@ -50,6 +50,10 @@ func Deadline(ctx context.Context) (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
+// PatientKey has a value in the context of a caller in this process who still waits after its deadline.
+// A store that is healthy, but whose reply a busy process reads late, then decides the check.
+type PatientKey struct{}
+
 type noRefusalKey struct{}
 
 // NoRefusal marks the context of a gateway, which would let a refused check pass. An overloaded node applies onStoreFailure instead.

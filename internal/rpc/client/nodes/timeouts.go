@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/lazytimer"
+	"github.com/weirhq/weir/internal/model/take"
 )
 
 // CheckTime is the time that a node is told it has for a check. The check may borrow from another region,
@@ -34,3 +35,10 @@ type earlyDeadline struct {
 }
 
 func (c earlyDeadline) Deadline() (time.Time, bool) { return c.told, true }
+
+func (c earlyDeadline) Value(key any) any {
+	if key == (take.PatientKey{}) {
+		return true
+	}
+	return c.Context.Value(key)
+}
