@@ -48,7 +48,7 @@ func (p *Proxy) Serve(server *http.Server, l net.Listener, reg prometheus.Regist
 
 	process := amount{bytes: memory.Budget(0).Bytes(), descriptors: int64(min(files.Cur, math.MaxInt32))}
 	if p.config.BesideNode {
-		process = process.part(2)
+		process = amount{process.bytes / 2, process.descriptors / 8 * 7}
 	}
 
 	a := newAdmission(server, callersPart(process), reg)

@@ -39,7 +39,7 @@ type Config struct {
 	Node   middleware.Node
 	// CheckTimeout is as in middleware.Config.
 	CheckTimeout time.Duration
-	// BesideNode says that a node has the other half of the process's memory and file descriptors, and flags of the same names.
+	// BesideNode says that a node has half of the process's memory, an eighth of its file descriptors, and flags of the same names.
 	BesideNode bool
 
 	// KeyHeader is as in middleware.Config.
