@@ -15,8 +15,8 @@ type deadline struct {
 	waitsEnd time.Time
 	// margin is the time that the caller has left after waitsEnd.
 	margin time.Duration
-	// patient says that the deadline is only for other regions. The store has its own.
-	patient bool
+	// storeEnd is waitsEnd, or later for a caller who still waits after its deadline.
+	storeEnd time.Time
 }
 
 func deadlineOf(ctx context.Context) deadline {
@@ -25,7 +25,12 @@ func deadlineOf(ctx context.Context) deadline {
 		return deadline{}
 	}
 	margin := min(cluster.MaxAnswerMargin, time.Until(at)/3)
-	return deadline{at.Add(-margin), margin, ctx.Value(take.PatientKey{}) != nil}
+
+	end := at
+	if patience, ok := ctx.Value(take.PatientKey{}).(*take.Patience); ok && patience.Told.Equal(at) { // a shorter deadline is somebody else's
+		end = patience.End
+	}
+	return deadline{at.Add(-margin), margin, end.Add(-margin)}
 }
 
 // forWaits returns the context in which to wait for other regions and other checks.
@@ -40,14 +45,14 @@ func (d deadline) forWaits(ctx context.Context) (context.Context, context.Cancel
 // If the store has answered this check before, that call is awaited: a busy node would miss so short a time, and admit what the store has just refused.
 func (d deadline) forStore(ctx context.Context, hasAnswered bool) context.Context {
 	switch {
-	case d.waitsEnd.IsZero(), d.patient:
+	case d.storeEnd.IsZero():
 		return ctx
-	case time.Until(d.waitsEnd) > d.margin:
-		return take.WithDeadline(ctx, d.waitsEnd)
+	case time.Until(d.storeEnd) > d.margin:
+		return take.WithDeadline(ctx, d.storeEnd)
 	case hasAnswered:
 		return ctx
 	}
-	return take.WithDeadline(ctx, d.waitsEnd.Add(d.margin/2))
+	return take.WithDeadline(ctx, d.storeEnd.Add(d.margin/2))
 }
 
 // awaitAll waits until all channels are closed, but keeps half of the caller's time for the rest of the check.

@@ -50,8 +50,11 @@ func Deadline(ctx context.Context) (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// PatientKey has a value in the context of a caller in this process who still waits after its deadline.
+// Patience describes a caller in this process whose context has the deadline Told, and who still waits until End.
 // A store that is healthy, but whose reply a busy process reads late, then decides the check.
+type Patience struct{ Told, End time.Time }
+
+// PatientKey has a *Patience in the context of such a caller.
 type PatientKey struct{}
 
 type noRefusalKey struct{}

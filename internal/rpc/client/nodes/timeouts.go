@@ -23,7 +23,7 @@ const connectTimeout = 100 * time.Millisecond
 func forCheck(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
 	ctx, cancel := lazytimer.WithDeadline(ctx, end)
 	if told := time.Now().Add(CheckTime); told.Before(end) {
-		ctx = earlyDeadline{ctx, told}
+		ctx = &earlyDeadline{ctx, take.Patience{Told: told, End: end}}
 	}
 	return ctx, cancel
 }
@@ -31,14 +31,14 @@ func forCheck(ctx context.Context, end time.Time) (context.Context, context.Canc
 // earlyDeadline reports a deadline before its end. Connect sends that deadline, and a node in this process plans by it.
 type earlyDeadline struct {
 	context.Context //nolint:containedctx,nolintlint // it is a context
-	told            time.Time
+	patience        take.Patience
 }
 
-func (c earlyDeadline) Deadline() (time.Time, bool) { return c.told, true }
+func (c *earlyDeadline) Deadline() (time.Time, bool) { return c.patience.Told, true }
 
-func (c earlyDeadline) Value(key any) any {
+func (c *earlyDeadline) Value(key any) any {
 	if key == (take.PatientKey{}) {
-		return true
+		return &c.patience
 	}
 	return c.Context.Value(key)
 }
