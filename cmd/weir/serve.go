@@ -18,6 +18,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 	if isTerminal(c.root.OutOrStdout()) {
 		single.Terminal = c.out
 	}
+	trial := &dev.Config{Out: c.out}
 
 	for _, s := range []struct {
 		use, short, logLevel string
@@ -30,7 +31,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 		{"regional", "Run a limiter node", "info", &app.WithApp{Server: &app.RegionalConfig{}}},
 		{"coordinator", "Run a coordinator", "info", &app.CoordinatorConfig{}},
 		{"proxy", "Run a reverse proxy that limits and bills the requests to one app", "info", &app.ProxyConfig{}},
-		{"dev", "Run a coordinator and three regions in this process, to try Weir", "warn", &app.WithApp{Server: &dev.Config{Out: c.out}}},
+		{"dev", "Run a coordinator and three regions in this process, to try Weir", "warn", &app.WithApp{Server: trial, Bind: &trial.Bind}},
 	} {
 		var profiles profiler
 		var log serverLog

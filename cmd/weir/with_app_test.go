@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -192,4 +193,18 @@ func TestErrorsNameTheFlagsOfANodesProxy(t *testing.T) {
 			assert.Contains(t, string(out), want)
 		}
 	}
+}
+
+func TestDevKeepsTheAppOnLoopback(t *testing.T) {
+	t.Parallel()
+	app := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(app.Close)
+	taken := app.Listener.Addr().String()
+	_, port, err := net.SplitHostPort(taken)
+	require.NoError(t, err)
+
+	weir := filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	out, err := exec.CommandContext(t.Context(), weir, "dev", "--app", app.URL, "--app-listen", ":"+port).CombinedOutput()
+	require.Error(t, err)
+	assert.Contains(t, string(out), "--app-listen: listen tcp "+taken+":")
 }

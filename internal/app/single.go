@@ -67,7 +67,7 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	c.coordinator.tokens.register(f)
 	f.StringVar(&c.coordinator.Listen, "coordinator-listen", ":8080", "address of the coordinator's HTTP listener, for the console and the CLI")
 	f.StringVar(&c.coordinator.Gossip, "coordinator-gossip", ":7946", "address of the coordinator's gossip listener, TCP and UDP")
-	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines, and needs --auth")
+	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host, except those for --app; 0.0.0.0 accepts connections from other machines, and needs --auth")
 }
 
 // ServeApp lets the proxy of this process call the node.

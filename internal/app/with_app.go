@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -40,6 +42,8 @@ type NodeServer interface {
 // WithApp is a NodeServer with the flag --app, which runs weir proxy in the same process.
 type WithApp struct {
 	Server NodeServer
+	// Bind, if set, points to the IP address of the app's port, for an --app-listen that names no host.
+	Bind *string
 
 	proxy ProxyConfig
 	flags []*pflag.Flag
@@ -78,6 +82,12 @@ func (c *WithApp) Run(ctx context.Context) error {
 			return fmt.Errorf("%w: --%s: has no effect without --app; set --app to the app's URL, or remove the flag and its variable", quota.ErrInvalid, c.flags[i].Name)
 		}
 		return c.Server.Run(ctx)
+	}
+	if c.Bind != nil && strings.HasPrefix(c.proxy.listen, ":") {
+		if err := CheckBind(*c.Bind); err != nil {
+			return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
+		}
+		c.proxy.listen = net.JoinHostPort(*c.Bind, c.proxy.listen[len(":"):])
 	}
 
 	group, ctx := errgroup.WithContext(ctx)

@@ -60,7 +60,7 @@ func (c *Config) ServeApp(node *app.LocalNode) { c.local = node }
 
 // Register adds the flags.
 func (c *Config) Register(f *pflag.FlagSet) {
-	f.StringVar(&c.Bind, "bind", loopback, "IP address of the HTTP and gRPC listeners; 0.0.0.0 lets anyone who reaches them change everything")
+	f.StringVar(&c.Bind, "bind", loopback, "IP address of the HTTP and gRPC listeners, and of --app-listen if it names no host; 0.0.0.0 lets anyone who reaches them change everything")
 	f.IntVar(&c.Port, "port", 8080, "port of the coordinator; the regions use the next three")
 	f.BoolVar(&c.Traffic, "traffic", false, "simulate customers who move between regions and use up a quota")
 	f.Var(quota.DurationFlag(&c.StoreDeadline, devStoreDeadline), "store-deadline", "how long a check waits for Redis")
