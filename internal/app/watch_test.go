@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/middleware"
@@ -108,7 +109,14 @@ func TestWhatOperatorsWatch(t *testing.T) {
 	promtool(coordinator, "check", "metrics")
 	metrics.WriteString(coordinator)
 
-	for _, url := range []string{"http://" + address(port+1), node} {
+	proxy := testenv.Address(t)
+	start(t, &app.ProxyConfig{}, "--app=http://"+address(port), "--node=http://"+address(port+1), "--listen="+testenv.Address(t), "--admin-listen="+proxy)
+	await(t, func(c *assert.CollectT) {
+		_, text := exchange(t.Context(), client, http.MethodGet, "http://"+proxy+"/metrics", nil)
+		assert.Contains(c, text, "weir_ready 1")
+	})
+
+	for _, url := range []string{"http://" + address(port+1), node, "http://" + proxy} {
 		res, err := client.Get(url + "/metrics") //nolint:noctx // on loopback
 		require.NoError(t, err)
 		text, err := io.ReadAll(res.Body)

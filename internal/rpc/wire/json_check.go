@@ -9,10 +9,10 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-// isOrdinary reports whether a response has none of the fields of a block or a look, which checkJSON leaves out.
+// isOrdinary reports whether a response has none of the fields of a block, a look or require_known_key, which checkJSON leaves out.
 func isOrdinary(r *weirv1.CheckResponse) bool {
 	explains := func(d *weirv1.Decision) bool { return len(d.GetNotes())+len(d.GetParts()) > 0 }
-	return r.GetBlocked() == nil && len(r.GetWarnings()) == 0 && !slices.ContainsFunc(r.GetDecisions(), explains)
+	return r.GetBlocked() == nil && r.UnknownKey == nil && len(r.GetWarnings()) == 0 && !slices.ContainsFunc(r.GetDecisions(), explains)
 }
 
 // checkJSON writes an ordinary response without reflection, which would take an eighth of a check's CPU time.

@@ -30,7 +30,9 @@ func (st *stage) compareWithProxy(t *testing.T, bin string, whileUp, whileDown [
 	// Like any further hop, the proxy has its own connection and adds itself to X-Forwarded-For.
 	r := rules{ignored: slices.Concat(ignoredHeaders, []string{"Connection", "X-Forwarded-For"})}
 	st.compare(t, behindProxy(whileUp), r)
+
 	node.Kill()
+	r.ignored = append(r.ignored, "Weir-Ticket") // an undecided request may be a job
 	st.compare(t, behindProxy(whileDown), r)
 }
 
