@@ -46,7 +46,8 @@ func openCompany(t *testing.T) *company {
 	ca := testenv.NewCA(t)
 	c.startWeir(ca)
 	for _, file := range guide.ExemptAllPlans(guide.PolicyFiles(t, root+"docs/guides")) {
-		c.pipe(file.Text, "policy apply -f -")
+		// The guide's budget for models is tiny, so that a reader can reach it by hand.
+		c.pipe(strings.Replace(file.Text, "1000 per month   # $0.001", "50M per month   # $50", 1), "policy apply -f -")
 	}
 
 	c.startNginx(ca, c.startApp(ca))
