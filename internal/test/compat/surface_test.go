@@ -23,6 +23,7 @@ var withdrawn = []string{
 	`flag weir coordinator --auth <string> "none"`,
 	`flag weir regional --auth <string> "none"`,
 	`flag weir serve --auth <string> "none"`,
+	`flag weir usage export --review <>`,
 }
 
 func TestCommandsFlagsRoutesAndMetricsRemain(t *testing.T) {
