@@ -63,7 +63,7 @@ func (l *life) compareBreakdowns() {
 		}
 
 		a := l.oracle.find(id)
-		if a == nil || l.cluster.breakdownsInDoubt || slices.ContainsFunc(a.lines, hasExpired) {
+		if a == nil || a.loweredEarlier || l.cluster.breakdownsInDoubt || slices.ContainsFunc(a.lines, hasExpired) {
 			continue
 		}
 		if remainders[id] != a.earlier {

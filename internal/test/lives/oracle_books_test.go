@@ -16,6 +16,8 @@ type account struct {
 	grants []*grant
 	// earlier is the usage from before Weir, as last entered.
 	earlier int64
+	// loweredEarlier says that some was taken back. Refunds may have returned it already, so the ledger may cut that off.
+	loweredEarlier bool
 	// terms holds those of the latest check. It has several elements while the rules leave
 	// the choice open, as when only grants and denied checks have touched the account.
 	terms []terms
@@ -427,6 +429,7 @@ func (o *oracle) setEarlier(a *account, plan string, used int64, now time.Time) 
 		a.charge(used-a.earlier, now)
 	default:
 		a.giveBack(a.earlier-used, time.Time{}, now)
+		a.loweredEarlier = true
 		o.events.noteReturn(a)
 	}
 

@@ -77,7 +77,10 @@ func (cr *Corrector) findMarker(ctx context.Context, c *quota.Correction) quota.
 	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(cr.self.Policy(c.Account.Policy)))
 	defer cancel()
 
-	regions := slices.DeleteFunc(cr.self.OtherRegions(), cr.regions.IsSilent)
+	regions := cr.self.OtherRegions()
+	if !ending.IsTicket(c.Markers[0]) { // a job can wait for a region that may be back
+		regions = slices.DeleteFunc(regions, cr.regions.IsSilent)
+	}
 	results := make([]quota.Corrected, len(regions))
 	background.Parallel(regions, func(i int, region string) { results[i], _ = cr.peers.CorrectQuota(ctx, region, lookFor(c)) })
 
