@@ -97,10 +97,16 @@ func (a *account) job(t *testing.T, via *server, id string, cost int) *weirv1.Fi
 	return &weirv1.FinishedCheck{Ticket: ticket, Cost: new(int64(cost))}
 }
 
-func finishOn(t *testing.T, node *server, check *weirv1.FinishedCheck) *weirv1.FinishResult {
+// finishOn repeats its call as a worker does, since a new node that misses a region refuses a ticket for some seconds.
+func finishOn(t *testing.T, node *server, check *weirv1.FinishedCheck) (result *weirv1.FinishResult) {
 	t.Helper()
 	client := appv1connect.NewFinishServiceClient(http.DefaultClient, node.URL)
-	res, err := client.Finish(t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
-	require.NoError(t, err)
-	return res.GetResults()[0]
+
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		res, err := client.Finish(t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
+		require.NoError(c, err)
+		result = res.GetResults()[0]
+		assert.NotContains(c, result.GetError(), "has just started")
+	}, time.Minute, 200*time.Millisecond)
+	return result
 }
