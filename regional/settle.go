@@ -59,13 +59,14 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	if err != nil {
 		return nil, err
 	}
-	steps, err := l.adjuster.Plan((*adjust.Request)(&a), targets)
+	request := (*adjust.Request)(&a)
+	steps, err := l.adjuster.Plan(request, targets)
 	if err != nil {
 		return nil, err
 	}
 	l.seeUnits(time.Now(), a.Extras)
 
-	results, err := l.adjuster.Apply(ctx, steps)
+	results, err := l.adjuster.Apply(ctx, request, steps)
 	var corrected []Correction
 	for _, r := range results {
 		corrected = append(corrected, Correction(r))

@@ -127,11 +127,7 @@ func (pl *planner) followReceipt(k *check, e *receipt.Entry) (adjust.Meter, erro
 		return adjust.Meter{}, err
 	}
 
-	m := adjust.Meter{Quota: c.adjustable(), Overflowed: e.Overflowed}
-	if slices.Contains(pl.self.Regions(), e.Region) {
-		m.Region = e.Region
-		m.Origin = quota.OriginHere
-	}
+	m := adjust.Meter{Quota: c.adjustable(), Overflowed: e.Overflowed, Region: e.Region, Origin: quota.OriginHere}
 	if e.Pending {
 		m.Origin = quota.OriginPending
 	}

@@ -123,7 +123,7 @@ func unchanged(result Result) Step {
 
 // Apply runs all steps, even if some fail or the caller leaves: stopping halfway would lose tokens.
 // Each call to a store has its own timeout.
-func (a *Adjuster) Apply(ctx context.Context, steps []Step) ([]Result, error) {
+func (a *Adjuster) Apply(ctx context.Context, r *Request, steps []Step) ([]Result, error) {
 	ctx = context.WithoutCancel(ctx)
 	results := make([][]Result, len(steps))
 	errs := make([]error, len(steps))
@@ -132,7 +132,7 @@ func (a *Adjuster) Apply(ctx context.Context, steps []Step) ([]Result, error) {
 		var err error
 		results[i], err = s.apply(ctx)
 		if err != nil {
-			errs[i] = withAdvice(s.limit.Policy, err)
+			errs[i] = r.withAdvice(s.limit.Policy, err)
 			return
 		}
 		a.Floods.Forget(s.limit.Key)
@@ -141,9 +141,14 @@ func (a *Adjuster) Apply(ctx context.Context, steps []Step) ([]Result, error) {
 }
 
 // withAdvice tells the caller what a retry of a failed step will do.
-func withAdvice(p *quota.Policy, err error) error {
+func (r *Request) withAdvice(p *quota.Policy, err error) error {
+	_, retriable := errors.AsType[corrections.RetriableError](err)
+
 	advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
-	if _, retriable := errors.AsType[corrections.RetriableError](err); retriable || errors.Is(err, quota.ErrNotApplied) {
+	switch {
+	case r.hasTicket():
+		advice = "send the ticket again"
+	case retriable, errors.Is(err, quota.ErrNotApplied):
 		advice = "retry with the same request_id"
 	}
 	return fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, p.ID, err.Error(), advice)

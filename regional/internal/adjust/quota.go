@@ -26,7 +26,7 @@ type Meter struct {
 	Overflowed bool
 	// Unrecorded says that the check's usage was never recorded, so none can be given back.
 	Unrecorded bool
-	// Region has recorded the check's usage. It is empty if that region is gone.
+	// Region has recorded the check's usage.
 	Region string
 	Origin quota.Origin
 }
@@ -97,7 +97,7 @@ func (a *Adjuster) correctMeter(ctx context.Context, m *Meter, r *Request) ([]Re
 		return []Result{{Policy: m.Payer().Policy}}, nil
 	}
 
-	planned := a.planMeter(m, r)
+	planned := planMeter(m, r)
 	first, err := a.Desk.Submit(ctx, planned)
 
 	results := []Result{resultOf(m.Quota, first)}
@@ -121,8 +121,8 @@ func resultOf(l *Limit, o corrections.Outcome) Result {
 	return Result{Policy: l.Policy, Extra: float64(o.Applied), Repeated: o.Repeated, Held: o.Held}
 }
 
-func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
-	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.quotaExtra(m.Quota.Policy))}
+func planMeter(m *Meter, r *Request) *report.Correction {
+	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.quotaExtra(m.Quota.Policy)), AppliedIn: m.Region}
 	c.Origin = m.Origin
 
 	settled := r.Ending != nil && r.Ending.FollowsSettlement(m.Quota.Policy)
@@ -138,8 +138,6 @@ func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
 			c.Rest.Origin = m.Origin
 		}
 	}
-
-	c.AppliedIn = a.correctingRegion(m, &c.Correction)
 	return c
 }
 
@@ -150,16 +148,4 @@ func newCorrection(l *Limit, r *Request, units int64) quota.Correction {
 		c.Markers = r.quotaMarkers(l)
 	}
 	return c
-}
-
-// correctingRegion returns the same region for every repeat: that of the receipt, or else the one
-// that a hash of the key selects. A plain addition without an id can be made in any region.
-func (a *Adjuster) correctingRegion(m *Meter, c *quota.Correction) string {
-	switch {
-	case m.Region != "":
-		return m.Region
-	case c.Units > 0 && len(c.Markers) == 0 && c.Overflow == quota.OverflowNone:
-		return a.Self.Region
-	}
-	return cluster.Pick(a.Self.Active(), quota.Slot(c.Account.Key))
 }

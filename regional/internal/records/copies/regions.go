@@ -84,19 +84,6 @@ func (rs *Regions) IsAwaited(region string) bool {
 	return rs.IsSilent(region) && !rs.self.Retired(region) && slices.Contains(rs.All(), region)
 }
 
-// joinTime is how long a new node may need to find the other regions.
-const joinTime = 20 * time.Second
-
-// IsJoining reports whether this node is new, and has yet to find a region that counts.
-func (rs *Regions) IsJoining() bool {
-	if time.Since(rs.started) >= joinTime {
-		return false
-	}
-
-	live := rs.self.Regions()
-	return slices.ContainsFunc(rs.All(), func(region string) bool { return !slices.Contains(live, region) })
-}
-
 // Partitioned reports whether a region that counts is known not to answer.
 func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.IsAwaited) }
 

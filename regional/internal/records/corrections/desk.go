@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
@@ -72,13 +70,10 @@ type Outcome struct {
 	Held bool
 }
 
-var errJoining = fmt.Errorf("this node has just started, and has not found all regions, which may know the ticket; send it again: %w", quota.ErrUnavailable)
-
-// Submit applies a correction, or has it held.
+// Submit applies a correction, or has it held. AppliedIn names the region of the check, if that is known.
 func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error) {
-	// A queue delivers its jobs as soon as a node is back.
-	if len(c.Markers) > 0 && ending.IsTicket(c.Markers[0]) && d.corrector.regions.IsJoining() {
-		return Outcome{}, cluster.NotApplied(errJoining)
+	if err := d.corrector.route(c); err != nil {
+		return Outcome{}, err
 	}
 
 	// The store cannot judge a split while it lacks what nodes hold.

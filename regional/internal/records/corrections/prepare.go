@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -38,8 +37,8 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 		expected := returnsToRecord(c, &before.Record)
 		asks = append(asks, func() { before, err = cr.spreader.SyncAndRestore(ctx, c.Account, expected) })
 	}
-	// In a ticket's day, this region may well have been away, and another have applied the first call.
-	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || ending.IsTicket(c.Markers[0]) || cr.mayHaveLostData(&before.Copy)) {
+	// In a ticket's day, this region may have lost its data, or been away for so long that another applied the first call.
+	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || hasTicket(c) || cr.mayHaveLostData(&before.Copy)) {
 		asks = append(asks, func() { earlier = cr.findMarker(ctx, c) })
 	}
 	background.Parallel(asks, func(_ int, ask func()) { ask() })
@@ -78,7 +77,7 @@ func (cr *Corrector) findMarker(ctx context.Context, c *quota.Correction) quota.
 	defer cancel()
 
 	regions := cr.self.OtherRegions()
-	if !ending.IsTicket(c.Markers[0]) { // a job can wait for a region that may be back
+	if !hasTicket(c) { // a job can wait for a region that may be back
 		regions = slices.DeleteFunc(regions, cr.regions.IsSilent)
 	}
 	results := make([]quota.Corrected, len(regions))

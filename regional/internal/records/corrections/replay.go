@@ -4,17 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/ending"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 	"github.com/weirhq/weir/regional/internal/records/spread"
@@ -104,7 +103,7 @@ func (d *Desk) replayRecord(ctx context.Context, at target) (failure error) {
 // isOverdue reports whether a correction's period is final, or the marker that it may have left has expired.
 func (d *Desk) isOverdue(e *entry) bool {
 	final, expires := e.Account.Expires()
-	return (expires && time.Now().After(final)) || queue.AgeOf(d.waiting.doubtedSince(e)) > quota.CorrectionMemory
+	return (expires && time.Now().After(final)) || queue.AgeOf(d.waiting.doubtedSince(e)) > ending.Memory(e.Markers[0])
 }
 
 // replay finishes a claimed entry, or returns why it has to wait.
@@ -195,11 +194,9 @@ func (d *Desk) applyHeld(ctx context.Context, e *entry, c quota.Correction) (quo
 
 // apply applies a correction in its region, or in the one that a retry would now reach.
 func (d *Desk) apply(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
-	if !slices.Contains(d.self.Regions(), region) {
-		region = cluster.Pick(d.self.Active(), quota.Slot(c.Account.Key))
-		if c.Origin == quota.OriginHere {
-			c.Origin = quota.OriginUnknown
-		}
+	routed := report.Correction{Correction: c, AppliedIn: region}
+	if err := d.corrector.route(&routed); err != nil {
+		return quota.Corrected{}, err
 	}
-	return d.corrector.correctIn(ctx, region, c)
+	return d.corrector.correctIn(ctx, routed.AppliedIn, routed.Correction)
 }
