@@ -94,6 +94,15 @@ type answer struct {
 	calls  []call
 }
 
+// patientConn leaves it to the reader to find a connection closed. HAProxy refuses an upload and closes
+// without reading the rest, and net/http would drop that answer if it saw the write fail first.
+type patientConn struct{ net.Conn }
+
+func (c patientConn) Write(p []byte) (int, error) {
+	_, _ = c.Conn.Write(p)
+	return len(p), nil
+}
+
 // send makes a request on a new connection. listeners has the gateway's address for each scheme.
 func (r request) send(t *testing.T, listeners map[string]string, user string) answer {
 	t.Helper()
@@ -113,7 +122,8 @@ func (r request) send(t *testing.T, listeners map[string]string, user string) an
 	req.Header = header
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, address)
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			return patientConn{conn}, err
 		},
 		TLSClientConfig:       &tls.Config{InsecureSkipVerify: true},
 		DisableCompression:    true,
