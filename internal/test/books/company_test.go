@@ -122,7 +122,7 @@ func (c *company) startSite(jar, region, otherRegion string, nodes int) *site {
 	s.proxy.Process, err = c.cluster.Start(harness.Program{Name: region + "-proxy", Env: []string{}, Args: []string{
 		c.cluster.Binary, "proxy", "--listen", s.address, "--admin-listen", admin, "--app", "http://" + s.appAddress,
 		"--node", strings.Join(urls, ","), "--token-file", s.tokenFile, "--estimate", "rows=500",
-		"--check-timeout", "30s", "--shutdown-delay", "0s", "--shutdown-grace", "1s",
+		"--shutdown-delay", "0s", "--shutdown-grace", "1s",
 	}})
 	require.NoError(t, err)
 	return s

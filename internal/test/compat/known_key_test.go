@@ -35,7 +35,7 @@ func TestAReleasedNodeLetsNoUnknownKeyReachAModel(t *testing.T) {
 	for allowed, want := range map[bool]struct{ status, used int }{false: {http.StatusServiceUnavailable, 0}, true: {http.StatusOK, modelserver.Input + output}} {
 		address := testenv.Address(t)
 		proxy := testenv.StartProcess(t, exec.CommandContext(t.Context(), current, "proxy", "--meter-tokens", fmt.Sprint("--allow-unknown-keys=", allowed),
-			"--listen", address, "--admin-listen", "127.0.0.1:0", "--app", app.URL, "--node", node.URL, "--check-timeout", "30s", "--shutdown-delay", "0s"), address)
+			"--listen", address, "--admin-listen", "127.0.0.1:0", "--app", app.URL, "--node", node.URL, "--shutdown-delay", "0s"), address)
 
 		key := fmt.Sprint("invented-", allowed)
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/chat/completions", strings.NewReader(`{"stream":true}`))

@@ -167,7 +167,7 @@ func (s *shop) startProxy(t *testing.T, node *harness.Server, app string, flags 
 	t.Helper()
 	front, err := testenv.Group(t).StartFront(t.Context(), s.Binary, harness.FrontOptions{
 		Name: "proxy-" + strings.ToLower(rand.Text()), Form: s.form, Nodes: []*harness.Server{node},
-		Flags: append([]string{"--meter-tokens", "--app", app, "--check-timeout", "30s", "--shutdown-delay", "0s", "--shutdown-grace", "0s"}, flags...),
+		Flags: append([]string{"--meter-tokens", "--app", app, "--shutdown-delay", "0s", "--shutdown-grace", "0s"}, flags...),
 	})
 	require.NoError(t, err)
 	require.NoError(t, front.AwaitReady(t.Context()))
