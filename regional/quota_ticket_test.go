@@ -2,6 +2,7 @@ package regional_test
 
 import (
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -139,6 +140,44 @@ func TestAJobThatReachesBothSidesOfASplitIsBilledOnce(t *testing.T) {
 			j.heal()
 			assert.Equal(t, 2*jobPages, j.ledger.billed())
 		})
+	})
+}
+
+func TestAHeldTicketHoldsUpNoSettle(t *testing.T) {
+	const settles = 6
+	withJobs(t, func(t *testing.T, j *jobs) {
+		job := j.accept("c", "job")
+		receipt := j.accept("c", "other").Receipt
+
+		j.silence("c")
+		for i := range settles {
+			settle := regional.Adjustment{ID: strconv.Itoa(i), Extra: 1000, Receipt: receipt}
+			require.True(t, j.adjust(t, "a", settle)[0].Held)
+		}
+		require.NoError(t, j.report("a", job))
+
+		j.cutOff()
+		assert.Equal(t, 2+settles*1000, j.ledger.billed())
+		j.heal()
+		assert.Equal(t, 1+settles*1000+jobPages, j.ledger.billed())
+	})
+}
+
+func TestATicketMeetsTheProxysReportBesideADrainingRegion(t *testing.T) {
+	const customers = 30
+	withJobs(t, func(t *testing.T, j *jobs) {
+		j.list(quota.RegionDraining)
+		for i := range customers {
+			byTicket := undecidedJob(map[string]string{"k": strconv.Itoa(i)}, "1")
+			byProxy := undecidedJob(byTicket.Attributes, "1")
+			byProxy.Ending.Ticket = false
+
+			var calls sync.WaitGroup
+			calls.Go(func() { assert.NoError(t, j.report("a", byProxy)) })
+			calls.Go(func() { assert.NoError(t, j.report("a", byTicket)) })
+			calls.Wait()
+		}
+		assert.Equal(t, customers*(jobPages-1), j.ledger.billed())
 	})
 }
 

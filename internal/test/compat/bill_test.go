@@ -60,10 +60,11 @@ func TestEachRequestIsBilledOnceThroughAnUpgradeAndARollback(t *testing.T) {
 	require.Empty(t, finishOn(t, eu, before).GetError())
 	us.Stop()
 	awaitRegions(t, 1, eu)
-	require.Empty(t, finishOn(t, eu, during).GetError())
+	require.Contains(t, finishOn(t, eu, during).GetError(), "send the ticket again")
 	us = c.node(t, current, "us-1", control)
 	awaitRevision(t, 1, us)
 	awaitRegions(t, 2, us, eu)
+	require.Empty(t, finishOn(t, eu, during).GetError())
 	for _, via := range []*server{us, eu} {
 		assert.True(t, finishOn(t, via, before).GetCorrections()[0].GetRepeated())
 		assert.True(t, finishOn(t, via, during).GetCorrections()[0].GetRepeated())
@@ -97,16 +98,11 @@ func (a *account) job(t *testing.T, via *server, id string, cost int) *weirv1.Fi
 	return &weirv1.FinishedCheck{Ticket: ticket, Cost: new(int64(cost))}
 }
 
-// finishOn repeats its call as a worker does, since a new node that misses a region refuses a ticket for some seconds.
-func finishOn(t *testing.T, node *server, check *weirv1.FinishedCheck) (result *weirv1.FinishResult) {
+func finishOn(t *testing.T, node *server, check *weirv1.FinishedCheck) *weirv1.FinishResult {
 	t.Helper()
 	client := appv1connect.NewFinishServiceClient(http.DefaultClient, node.URL)
 
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		res, err := client.Finish(t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
-		require.NoError(c, err)
-		result = res.GetResults()[0]
-		assert.NotContains(c, result.GetError(), "has just started")
-	}, time.Minute, 200*time.Millisecond)
-	return result
+	res, err := client.Finish(t.Context(), &weirv1.FinishRequest{Checks: []*weirv1.FinishedCheck{check}})
+	require.NoError(t, err)
+	return res.GetResults()[0]
 }

@@ -29,16 +29,17 @@ func (s *Self) ListVersion() *quota.RegionList { return s.list.Load() }
 func (s *Self) Retired(region string) bool { return s.List()[region].Retired() }
 
 // Active returns the live regions that hold shares and homes, which the caller must not change.
-// When all live regions are retired it returns them, because somebody has to decide.
-func (s *Self) Active() []string {
-	live := s.Regions()
-	if !slices.ContainsFunc(live, s.Retired) {
-		return live
+func (s *Self) Active() []string { return s.ActiveAmong(s.Regions()) }
+
+// ActiveAmong leaves out the retired regions. When all are retired it returns them, because somebody has to decide.
+func (s *Self) ActiveAmong(regions []string) []string {
+	if !slices.ContainsFunc(regions, s.Retired) {
+		return regions
 	}
-	if active := slices.DeleteFunc(slices.Clone(live), s.Retired); len(active) > 0 {
+	if active := slices.DeleteFunc(slices.Clone(regions), s.Retired); len(active) > 0 {
 		return active
 	}
-	return live
+	return regions
 }
 
 // OtherExpected returns the other regions that hold shares or may do so again, whether they are live or not.

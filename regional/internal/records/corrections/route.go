@@ -19,14 +19,12 @@ import (
 func (cr *Corrector) route(c *report.Correction) error {
 	live := cr.self.Regions()
 	eligible := live
-	selectable := cr.self.Active()
 	if hasTicket(&c.Correction) {
 		eligible = cr.regions.All()
-		selectable = eligible
 	}
 
 	if !slices.Contains(eligible, c.AppliedIn) {
-		c.AppliedIn = cr.selectRegion(&c.Correction, selectable)
+		c.AppliedIn = cr.selectRegion(&c.Correction, eligible)
 		forgetOrigin(&c.Correction)
 		if c.Rest != nil {
 			forgetOrigin(c.Rest)
@@ -39,11 +37,11 @@ func (cr *Corrector) route(c *report.Correction) error {
 	return nil
 }
 
-func (cr *Corrector) selectRegion(c *quota.Correction, regions []string) string {
+func (cr *Corrector) selectRegion(c *quota.Correction, eligible []string) string {
 	if c.Units > 0 && len(c.Markers) == 0 && c.Overflow == quota.OverflowNone { // a plain addition without an id can be made anywhere
 		return cr.self.Region
 	}
-	return cluster.Pick(regions, quota.Slot(c.Account.Key))
+	return cluster.Pick(cr.self.ActiveAmong(eligible), quota.Slot(c.Account.Key))
 }
 
 func forgetOrigin(c *quota.Correction) {

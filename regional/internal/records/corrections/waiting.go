@@ -37,8 +37,22 @@ type entry struct {
 	shared bool
 }
 
-// target is a record in the region that corrects it.
-type target struct{ region, key string }
+// destination is the region that applies a correction. Tickets may have to wait for it
+// while another region takes the other corrections, so they are replayed apart.
+type destination struct {
+	region  string
+	tickets bool
+}
+
+// target is a record at its destination.
+type target struct {
+	destination
+	key string
+}
+
+func targetOf(c *report.Correction) target {
+	return target{destination{c.AppliedIn, hasTicket(&c.Correction)}, c.Account.Key}
+}
 
 // waiting is the table of a node's held corrections. Its methods keep the node's sums in step, and return those that changed.
 type waiting struct {
@@ -111,7 +125,7 @@ func (w *waiting) insertLocked(c *report.Correction) (sums []outage.Sum) {
 	e := &entry{Correction: c, current: c}
 	e.element = w.arrivals.PushBack(e)
 	w.byMarker[c.Markers[0]] = e
-	at := target{c.AppliedIn, c.Account.Key}
+	at := targetOf(c)
 	if w.byTarget[at] == nil {
 		w.byTarget[at] = map[*entry]bool{}
 	}
@@ -131,7 +145,7 @@ func (w *waiting) finish(e *entry, next *report.Correction) (sums []outage.Sum) 
 
 	w.arrivals.Remove(e.element)
 	delete(w.byMarker, e.Markers[0])
-	at := target{e.AppliedIn, e.Account.Key}
+	at := targetOf(e.Correction)
 	delete(w.byTarget[at], e)
 	if len(w.byTarget[at]) == 0 {
 		delete(w.byTarget, at)
@@ -205,16 +219,16 @@ func (w *waiting) all() (entries []*entry) {
 	return entries
 }
 
-// targets returns those of each region, in random order.
+// targets returns those of each destination, in random order.
 func (w *waiting) targets() [][]target {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	byRegion := map[string][]target{}
+	grouped := map[destination][]target{}
 	for at := range w.byTarget {
-		byRegion[at.region] = append(byRegion[at.region], at)
+		grouped[at.destination] = append(grouped[at.destination], at)
 	}
-	return slices.Collect(maps.Values(byRegion))
+	return slices.Collect(maps.Values(grouped))
 }
 
 // of returns the entries of a target, oldest first. Doubted ones precede the others, since their markers expire.
