@@ -130,7 +130,7 @@ func operatorsAccount(t *testing.T, s *shop) {
 
 		r := <-requests
 		assert.Equal(t, "Bearer ours", r.Header.Get("Authorization"))
-		assert.NotRegexp(t, "theirs|Weir-|br]|"+c.key, fmt.Sprint(r.Header))
+		assert.NotRegexp(t, "theirs|Weir-|br]|Forwarded|User-Agent|"+c.key, fmt.Sprint(r.Header))
 		assert.NotContains(t, p.base, r.Host, "Ollama refuses any host but its own")
 	}
 
@@ -140,7 +140,9 @@ func operatorsAccount(t *testing.T, s *shop) {
 	}, stuckAfter, 10*poll)
 
 	c.post(s.before(t, app), chat, "{}")
-	assert.Equal(t, "Bearer "+c.key, (<-requests).Header.Get("Authorization"), "an app without a key of its own may verify the caller's")
+	own := (<-requests).Header
+	assert.Equal(t, "Bearer "+c.key, own.Get("Authorization"), "an app without a key of its own may verify the caller's")
+	assert.Equal(t, "127.0.0.1", own.Get("X-Forwarded-For"))
 }
 
 func failuresOfTheApp(t *testing.T, s *shop) {
