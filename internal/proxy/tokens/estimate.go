@@ -2,8 +2,10 @@ package tokens
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 )
 
 // Estimates, which the answer's usage corrects.
@@ -58,7 +60,11 @@ type estimator struct {
 
 // estimateInput counts every name and string below the request's own fields, since a server may put any into the prompt.
 func estimateInput(body []byte) (tokens int64, err error) {
-	e := estimator{parser: new(parser).reset(body)}
+	if !utf8.Valid(body) {
+		return 0, errors.New("the body must be JSON in UTF-8")
+	}
+
+	e := estimator{parser: new(parser).reset(body, uniqueNames)}
 	if e.kind() != '{' {
 		return 0, errNoObject
 	}
@@ -71,7 +77,7 @@ func estimateInput(body []byte) (tokens int64, err error) {
 	}
 
 	if e.err != nil {
-		return 0, fmt.Errorf("the body must be JSON in UTF-8, with no name twice in one object: %.300s", e.err.Error())
+		return 0, fmt.Errorf("the body must be JSON, with no name twice in one object: %.300s", e.err.Error())
 	}
 	if len(bytes.TrimSpace(body[e.decoder.InputOffset():])) > 0 {
 		return 0, errNoObject

@@ -7,8 +7,6 @@ import (
 )
 
 // lenient reads an answer as its caller would.
-var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
-
 // event is what the meter has read of one event of a stream, or of a whole answer.
 type event struct {
 	// output estimates the tokens in it.
@@ -26,7 +24,7 @@ type event struct {
 // readEvent follows the structure of a text. A search would also find the fields that an answer echoes from its request.
 func readEvent(p *parser, text []byte) (e event) {
 	isAudio := false
-	for name := range p.reset(text, lenient...).members() {
+	for name := range p.reset(text, lenient).members() {
 		switch string(name) {
 		case "choices":
 			e.readChoices(p)

@@ -14,8 +14,14 @@ type parser struct {
 	err     error
 }
 
-// reset begins a text. By default, repeated names and invalid UTF-8 are errors.
-func (p *parser) reset(text []byte, options ...jsontext.Options) *parser {
+// Both sets of options accept half of a surrogate pair, which JavaScript sends for an emoji that was cut in two.
+var (
+	lenient     = []jsontext.Options{jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true)}
+	uniqueNames = []jsontext.Options{jsontext.AllowInvalidUTF8(true)}
+)
+
+// reset begins a text.
+func (p *parser) reset(text []byte, options []jsontext.Options) *parser {
 	p.input = *bytes.NewBuffer(text)
 	p.decoder.Reset(&p.input, options...)
 	p.err = nil
@@ -97,6 +103,6 @@ func unquote(quoted []byte) []byte {
 	if len(quoted) >= 2 && bytes.IndexByte(quoted, '\\') < 0 {
 		return quoted[1 : len(quoted)-1]
 	}
-	text, _ := jsontext.AppendUnquote(nil, quoted) // the decoder reports what is invalid
+	text, _ := jsontext.AppendUnquote(nil, quoted) // it replaces what is not Unicode
 	return text
 }

@@ -95,7 +95,7 @@ func checkExtras(request object) error {
 		return errors.New("a stored prompt is not offered, because it may use paid tools; send its text")
 	}
 
-	tools := new(parser).reset(request["tools"].value)
+	tools := new(parser).reset(request["tools"].value, lenient)
 	for range tools.elements() {
 		if err := checkTool(tools.value()); err != nil {
 			return fmt.Errorf("tools: %w", err)

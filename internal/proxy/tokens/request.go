@@ -145,7 +145,7 @@ func (r *request) reserveOutput(e endpoint, fields object, stream bool) error {
 
 // countPrompts counts the prompts in a list, each of which gets its answers. A list of numbers is one tokenised prompt.
 func countPrompts(prompt jsontext.Value) (count int64) {
-	p := new(parser).reset(prompt)
+	p := new(parser).reset(prompt, lenient)
 	for range p.elements() {
 		if p.kind() != '0' {
 			count++
@@ -208,7 +208,7 @@ type object map[string]field
 // fieldsOf returns some fields of a valid object. It refuses their other spellings, which only some servers read.
 func fieldsOf(text []byte, names ...string) (object, error) {
 	fields := object{}
-	p := new(parser).reset(text, jsontext.AllowDuplicateNames(true)) // estimateInput has looked for those
+	p := new(parser).reset(text, lenient) // estimateInput has looked for repeated names
 
 	for sent := range p.members() {
 		i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, string(sent)) })
