@@ -213,10 +213,17 @@ func (x *exchange) fail(w http.ResponseWriter, _ *http.Request, err error) {
 
 	x.outcome = noAnswer
 	x.report = report{status: http.StatusBadGateway}
-	x.proxy.log.Warn(x.in.Context(), "the app did not answer; check --app, and that the app is running", "app", x.proxy.config.App.String(), "error", err)
+	x.warnOfApp("the app did not answer; check --app, and that the app is running", err)
 	x.proxy.refuse(w, x.in, headers.Problem{
 		Type: "/errors/bad-gateway", Title: "Bad gateway", Status: http.StatusBadGateway, Detail: "The service did not answer.", Code: "BAD_GATEWAY",
 	})
+}
+
+// warnOfApp logs a failed call to the app, unless the shutdown has cut it off.
+func (x *exchange) warnOfApp(message string, err error) {
+	if x.proxy.aborted.Err() == nil {
+		x.proxy.log.Warn(x.in.Context(), message, "app", x.proxy.config.App.String(), "error", err)
+	}
 }
 
 // restoreHeaders gives the final response the headers of the check.
@@ -285,7 +292,7 @@ func (d *download) Read(p []byte) (int, error) {
 	d.delivered = d.delivered || n > 0
 
 	if x := d.exchange; err != nil && !errors.Is(err, io.EOF) && !x.callerLeft() {
-		x.proxy.log.Warn(x.in.Context(), "a response of the app was cut off", "error", err)
+		x.warnOfApp("a response of the app was cut off", err)
 	}
 	return n, err
 }
