@@ -202,7 +202,7 @@ func TestTheAppOfWeirDevOutlastsAStopOfItsRegion(t *testing.T) {
 	var err error
 	p.Process, err = testenv.Group(t).Start(harness.Program{Name: "dev", Args: []string{weir, "dev", "--port", strconv.Itoa(port), "--store-deadline", "5s"}, Env: env})
 	require.NoError(t, err)
-	awaitLog(t, p.Process, "Weir is up")
+	awaitLog(t, p.Process, "your app, limited   http://"+p.listen)
 	testenv.Within(t, 30*time.Second, p.counts)
 
 	inCheckout(t, "curl -sf -d 'do=stop-node us-east' "+console+"playground")

@@ -17,6 +17,9 @@ var errNodeNotReady = fmt.Errorf("the node of this process is not running, or ha
 // LocalNode is how the proxy of --app calls the node of its own process. The proxy starts first and stops last,
 // and finds the node unavailable meanwhile.
 type LocalNode struct {
+	// ProxyURL is where the proxy takes its callers' requests.
+	ProxyURL string
+
 	// stopping is closed when the process begins to stop, and drained when the proxy has sent its last call.
 	stopping, drained <-chan struct{}
 
@@ -38,8 +41,8 @@ func (n *LocalNode) use(limiter *rpc.Limiter) {
 	n.limiter = limiter
 }
 
-// outlastProxy returns a context that ends with ctx. If the whole process is stopping, it ends only after the proxy.
-func (n *LocalNode) outlastProxy(ctx context.Context) (context.Context, context.CancelFunc) {
+// OutlastProxy returns a context that ends with ctx. If the whole process is stopping, it ends only after the proxy.
+func (n *LocalNode) OutlastProxy(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, stop := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {
 		defer stop()

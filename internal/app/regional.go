@@ -120,7 +120,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	defer release()
 	if c.local != nil {
 		var stop context.CancelFunc
-		running, stop = c.local.outlastProxy(running)
+		running, stop = c.local.OutlastProxy(running)
 		defer stop()
 	}
 

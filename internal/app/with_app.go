@@ -102,6 +102,7 @@ func (c *WithApp) Run(ctx context.Context) error {
 		return errors.New(withAppPrefix(err.Error()))
 	}
 	defer closePorts()
+	node.ProxyURL = p.protection.Scheme() + OnThisHost(p.callers.Addr().String())
 
 	group.Go(func() error { defer close(drained); return p.serve(ctx) })
 	group.Go(func() error { return c.Server.Run(ctx) })

@@ -78,6 +78,12 @@ func (c *Config) Run(ctx context.Context) error {
 		return err
 	}
 
+	if c.local != nil { // the last requests need all regions
+		var stop context.CancelFunc
+		ctx, stop = c.local.OutlastProxy(ctx)
+		defer stop()
+	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	listener := func(i int) string { return net.JoinHostPort(bind, strconv.Itoa(c.Port+i)) }
 	address := func(i int) string { return app.OnThisHost(listener(i)) }
@@ -159,6 +165,9 @@ func (c *Config) announce(address func(int) string) {
 	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  console             http://%s/console/\n", address(0))
 	for i, region := range devRegions {
 		fmt.Fprintf(c.Out, "  %-19s http://%s\n", region, address(i+1))
+	}
+	if c.local != nil {
+		fmt.Fprintf(c.Out, "  %-19s %s\n", "your app, limited", c.local.ProxyURL)
 	}
 	fmt.Fprintf(c.Out, "\nTry, in any region:\n\n  curl -s %s/weir.v1.LimiterService/Check -H 'Content-Type: application/json' -d '{\"attributes\":{\"plan\":\"free\",\"apiKey\":\"ak_1\"}}'\n\n", address(1))
 	if c.Traffic {
