@@ -124,6 +124,15 @@ func TestHeaderLinesAreBounded(t *testing.T) {
 			})
 		}
 
+		t.Run(fmt.Sprint("a head whose end is split between reads, TLS ", secured), func(t *testing.T) {
+			const head = start + "Content-Length: 6000\r\nPadding: "
+			for beyond := range 6 {
+				padding := strings.Repeat("x", readBufferBytes+beyond-len(head+"\r\n\r\n"))
+				request := head + padding + "\r\n\r\n" + strings.Repeat("a\n", 3000)
+				assert.Equal(t, http.StatusOK, d.dialFrom(1).write(request).reply().StatusCode, "%d bytes in the second read", beyond)
+			}
+		})
+
 		t.Run(fmt.Sprint("HTTP/2, TLS ", secured), func(t *testing.T) {
 			var protocols http.Protocols
 			protocols.SetHTTP2(true)

@@ -93,19 +93,16 @@ func (c *callerConn) begin(r *http.Request) {
 	}
 }
 
-// Read ends a head that has too many lines. One read may include the start of a body, so its lines
-// count only when net/http asks for more of the head. The handler counts the rest exactly.
+// Read ends a head that has too many lines, before net/http parses them. The lines of a read that may
+// include the start of a body count only when net/http asks for more of the head. The handler counts the rest exactly.
 func (c *callerConn) Read(p []byte) (int, error) {
 	defer c.admission.turns.await()
 	if !c.inHead.Load() {
 		return c.Conn.Read(p)
 	}
 
-	const otherLines = 3 // the request line, and the empty lines that may precede it
-	if c.headLines > maxHeaderLines+otherLines {
-		c.admission.refused.WithLabelValues(forHeaderLines).Inc()
-		c.answerAndClose(c.Conn, tooManyHeaderLines.Status, "application/problem+json", tooManyHeaderLines.JSON())
-		return 0, io.EOF
+	if c.hasTooManyLines() {
+		return c.refuseHead()
 	}
 	if c.headBytes >= readBufferBytes {
 		c.update(func() { c.holder.partialHead = int64(2*c.headBytes + c.headLines*headerLineBytes) }) // a long line's buffer doubles
@@ -114,11 +111,30 @@ func (c *callerConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.headLines += bytes.Count(p[:n], []byte("\n"))
 	c.headBytes += n
+	if c.hasTooManyLines() && !mayEndHead(p[:n]) {
+		return c.refuseHead()
+	}
 
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
 		c.answerAndClose(plain.Conn, http.StatusBadRequest, "text/plain", []byte("Client sent an HTTP request to an HTTPS server.\n"))
 	}
 	return n, err
+}
+
+func (c *callerConn) hasTooManyLines() bool {
+	const otherLines = 3 // the request line, and the empty lines that may precede it
+	return c.headLines > maxHeaderLines+otherLines
+}
+
+// mayEndHead reports whether a read has an empty line, or begins with what may be the rest of one.
+func mayEndHead(read []byte) bool {
+	return bytes.IndexAny(read, "\r\n") == 0 || bytes.Contains(read, []byte("\n\n")) || bytes.Contains(read, []byte("\n\r\n"))
+}
+
+func (c *callerConn) refuseHead() (int, error) {
+	c.admission.refused.WithLabelValues(forHeaderLines).Inc()
+	c.answerAndClose(c.Conn, tooManyHeaderLines.Status, "application/problem+json", tooManyHeaderLines.JSON())
+	return 0, io.EOF
 }
 
 // answerAndClose answers in place of net/http. It then discards the rest of the head, within the
