@@ -178,7 +178,7 @@ func (s *proxySite) fromOneAddress(int) net.IP { return s.from(0) }
 
 // newWire returns a connection of the load, which opens at its first request.
 func (s *proxySite) newWire() *wire {
-	return &wire{dialer: net.Dialer{LocalAddr: &net.TCPAddr{IP: s.from(0)}, Timeout: wirePatience}, addr: s.proxy.Addr}
+	return &wire{dialer: dialerFrom(s.from(0)), addr: s.proxy.Addr}
 }
 
 func siteRequest(path, agent, key string, lines ...string) string {

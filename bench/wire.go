@@ -28,6 +28,10 @@ type wire struct {
 	forget func() bool
 }
 
+func dialerFrom(address net.IP) net.Dialer {
+	return net.Dialer{LocalAddr: &net.TCPAddr{IP: address}, Timeout: wirePatience, Control: choosePortLate}
+}
+
 func oneAddress(last byte) func(int) net.IP {
 	return func(int) net.IP { return net.IPv4(127, 0, 0, last) }
 }
@@ -36,7 +40,7 @@ func oneAddress(last byte) func(int) net.IP {
 func openWires(ctx context.Context, t *lab.Trial, addr string, count int, from func(connection int) net.IP) []*wire {
 	wires := make([]*wire, count)
 	for i := range wires {
-		wires[i] = &wire{dialer: net.Dialer{LocalAddr: &net.TCPAddr{IP: from(i)}, Timeout: wirePatience}, addr: addr}
+		wires[i] = &wire{dialer: dialerFrom(from(i)), addr: addr}
 		t.Must(wires[i].open(ctx))
 		if i%100 == 0 {
 			t.Sleep(10 * time.Millisecond) // keeps the listener's backlog from overflowing
