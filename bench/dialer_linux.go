@@ -11,6 +11,8 @@ import (
 // and thousands of those at once take the CPU from the servers.
 func choosePortLate(_, _ string, socket syscall.RawConn) error {
 	var failure error
-	err := socket.Control(func(fd uintptr) { failure = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
+	err := socket.Control(func(fd uintptr) {
+		failure = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+	})
 	return errors.Join(err, failure)
 }
