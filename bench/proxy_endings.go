@@ -26,7 +26,11 @@ func floodFailures(r *loadRun) {
 	request := siteRequest("/fail", "load", r.key("flooder", 0))
 	r.flood(r.honest("/items"), senders{connections: r.size(1000), request: func(_, _ int) string { return request }})
 
-	others := r.load.Checks - r.load.withStatus(http.StatusInternalServerError)
+	admitted := r.load.Checks
+	if r.capped { // the proxy may refuse requests, but must answer those that it passes on
+		admitted = r.app.reachedBy("load")
+	}
+	others := admitted - r.load.withStatus(http.StatusInternalServerError)
 	r.bound(others == 0, "%d requests did not get the app's answer", others)
 }
 

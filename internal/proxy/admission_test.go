@@ -9,9 +9,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,6 +200,59 @@ func TestTheLongestIdleConnectionsMakeRoom(t *testing.T) {
 			assert.Equal(t, "heldfalse", working.text())
 		})
 	}
+}
+
+func TestMakingRoomLosesNoAnswer(t *testing.T) {
+	t.Parallel()
+	const connections = 64
+
+	// serve has one request handled, and lets a crowd connect at some point of it. It returns what the app and the caller saw.
+	serve := func(t *testing.T, crowdsAfterHandler bool) (ran bool, answer string) {
+		var handled atomic.Bool
+		server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			handled.Store(true)
+			fmt.Fprint(w, "billed")
+		}))
+		a := newAdmission(server, amount{bytes: math.MaxInt64, descriptors: connections}, prometheus.NewRegistry())
+
+		crowd := func() {
+			for i := range connections {
+				socket, _ := net.Pipe()
+				a.capacity.update(&holder{socket: socket, address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/32", i))}, func() {})
+			}
+		}
+		ended := make(chan struct{})
+		server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer close(ended)
+			if crowdsAfterHandler {
+				defer crowd()
+			} else {
+				crowd()
+			}
+			a.ServeHTTP(w, r)
+		})
+
+		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		go func() { _ = server.Serve(a.listener(l)) }()
+		defer server.Close()
+
+		d := &door{t: t, address: l.Addr().String()}
+		text, _ := io.ReadAll(d.dialFrom(1).write("GET / HTTP/1.0\r\n\r\n").reader)
+		<-ended
+		return handled.Load(), string(text)
+	}
+
+	t.Run("a request on a closed connection does not run", func(t *testing.T) {
+		ran, answer := serve(t, false)
+		assert.False(t, ran)
+		assert.Empty(t, answer)
+	})
+	t.Run("a connection stays open until its answer is sent", func(t *testing.T) {
+		ran, answer := serve(t, true)
+		assert.True(t, ran)
+		assert.Contains(t, answer, "billed")
+	})
 }
 
 func TestAFloodLeavesRoomForOtherAddresses(t *testing.T) {

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"container/list"
 	"net"
 	"net/netip"
@@ -77,6 +78,7 @@ func callersPart(process amount) amount {
 //   - Idle connections have the rest. The longest idle are closed to make room, so a new one always gets in.
 //
 // A connection is idle while it has no admitted request, also if it has sent a part of one.
+// Closing it must lose no answer, since the request would be billed as one whose caller has left.
 type capacity struct {
 	limit amount
 	// uploadWindow is how many bytes of bodies an HTTP/2 connection may send before the app reads them.
@@ -105,7 +107,11 @@ type holder struct {
 	requests         amount
 	// uploads is the sum of the lengths of its HTTP/2 requests' bodies.
 	uploads int64
-	closed  bool
+	// flushing lasts from the end of an HTTP/1 request's handler until net/http has sent the rest of its answer.
+	flushing bool
+	closed   bool
+	// evictedFor says why the capacity has closed it. A request that was already read may still reach the handler.
+	evictedFor resource
 
 	// counted is what the capacity's sums include. idleIn is nil unless the connection is idle.
 	counted   amount
@@ -115,7 +121,10 @@ type holder struct {
 }
 
 // demand is what one request holds.
-type demand struct{ bytes, upload, descriptors int64 }
+type demand struct {
+	bytes, upload, descriptors int64
+	http1                      bool
+}
 
 func (d demand) amount() amount { return amount{bytes: d.bytes, descriptors: d.descriptors} }
 
@@ -132,6 +141,7 @@ func (c *capacity) update(h *holder, change func()) {
 			break
 		}
 		longest.closed = true
+		longest.evictedFor = short
 		c.recount(longest)
 		evicted[longest.socket] = short
 	}
@@ -161,7 +171,7 @@ func (c *capacity) recount(h *holder) {
 		delete(c.byAddress, h.address)
 	}
 
-	idle := !h.closed && h.requests == amount{}
+	idle := !h.closed && !h.flushing && h.requests == amount{}
 	c.setIdle(h, idle)
 	if !idle {
 		c.active = c.active.plus(now)
@@ -214,7 +224,7 @@ func (c *capacity) admit(h *holder, d demand) (short resource) {
 			ceiling = c.limit.minus(c.limit.part(16))
 		}
 
-		short = c.active.plus(d.amount()).beyond(ceiling)
+		short = cmp.Or(h.evictedFor, c.active.plus(d.amount()).beyond(ceiling))
 		if short == noShortage {
 			h.requests = h.requests.plus(d.amount())
 			h.uploads += d.upload
@@ -228,6 +238,7 @@ func (c *capacity) release(h *holder, d demand) {
 	c.update(h, func() {
 		h.requests = h.requests.minus(d.amount())
 		h.uploads -= d.upload
+		h.flushing = d.http1
 	})
 }
 
