@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -238,10 +239,15 @@ type outage struct {
 	status atomic.Int64
 	// losesAnswers lets checks reach the node.
 	losesAnswers atomic.Bool
+	// ending ends the outage with its next refusal of a Finish.
+	ending atomic.Bool
 }
 
 func (o *outage) RoundTrip(r *http.Request) (*http.Response, error) {
 	if status := int(o.status.Load()); status != 0 {
+		if o.ending.Load() && strings.HasSuffix(r.URL.Path, "/Finish") {
+			o.status.Store(0)
+		}
 		return &http.Response{StatusCode: status, Body: http.NoBody, Header: http.Header{}}, nil
 	}
 
@@ -297,7 +303,7 @@ func TestRequestsWithoutADecisionAreBilledLater(t *testing.T) {
 			s := startSite(t, node, app, way.before(t, node))
 			serve(s)
 
-			way.status.Store(0)
+			way.ending.Store(true)
 			s.requireCharges(charges{bill: 150, tokens: 450})
 			assert.Empty(t, s.unbilled())
 		})

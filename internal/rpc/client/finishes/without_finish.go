@@ -14,13 +14,19 @@ import (
 // This file is about nodes that have no Finish: those of 0.12.0, and a program's own.
 
 // lacksFinish recognises a node of 0.12.0, and a proxy that passes on only the calls which that node had.
-// A token of another role is also refused a Release.
 func (s *sender) lacksFinish(ctx context.Context, err error) bool {
-	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		_, err = s.node.Release(ctx, &weirv1.ReleaseRequest{})
-		return !nodes.TokenRefused(err)
+	if connect.CodeOf(err) != connect.CodePermissionDenied {
+		return connect.CodeOf(err) == connect.CodeUnimplemented
 	}
-	return connect.CodeOf(err) == connect.CodeUnimplemented
+
+	// A token of another role is also refused a Release.
+	if _, err := s.node.Release(ctx, &weirv1.ReleaseRequest{}); err != nil && !nodes.Invalid(err) {
+		return false
+	}
+
+	// Such a token may just have been replaced. A wrong guess would lose all late charges.
+	_, err = s.finisher(ctx, &weirv1.FinishRequest{})
+	return connect.CodeOf(err) == connect.CodePermissionDenied
 }
 
 // refundingFailure returns the check for finish.Apply, which ignores a status. weir proxy refunds a failure itself.
