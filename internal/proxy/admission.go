@@ -160,7 +160,7 @@ func measureHead(r *http.Request) (lines int, bytes int64) {
 }
 
 func (a *admission) demandOf(r *http.Request, headerBytes int64) demand {
-	d := demand{bytes: requestBytes + headerCopies*headerBytes, http1: r.ProtoMajor == 1}
+	d := demand{bytes: requestBytes + headerCopies*headerBytes}
 	if !isGRPC(r) { // those calls share their connections to the app
 		d.descriptors = 1
 	}

@@ -10,10 +10,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,7 +31,7 @@ const (
 
 var unbounded = amount{bytes: math.MaxInt64, descriptors: math.MaxInt32}
 
-// door is the proxy's server before a handler that tells whether a request had TLS. It holds /hold until the gate opens.
+// door is the proxy's server before a handler that tells whether a request had TLS. It holds /hold until the gate opens, and denies /deny.
 type door struct {
 	*admission
 	t       *testing.T
@@ -44,6 +44,11 @@ func startDoor(t *testing.T, limit amount, secured bool) *door {
 	t.Helper()
 	d := &door{t: t, gate: newGate(t)}
 	server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/deny" {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+
 		_, _ = io.Copy(io.Discard, r.Body)
 		if r.URL.Path == "/hold" {
 			flush(w, "held")
@@ -202,57 +207,48 @@ func TestTheLongestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
-func TestMakingRoomLosesNoAnswer(t *testing.T) {
+func TestARequestDoesNotRunOnceItsConnectionHasMadeRoom(t *testing.T) {
 	t.Parallel()
-	const connections = 64
+	c := &capacity{limit: amount{bytes: math.MaxInt64, descriptors: 64}, byAddress: map[netip.Prefix]amount{}, closing: func(resource) {}}
 
-	// serve has one request handled, and lets a crowd connect at some point of it. It returns what the app and the caller saw.
-	serve := func(t *testing.T, crowdsAfterHandler bool) (ran bool, answer string) {
-		var handled atomic.Bool
-		server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			handled.Store(true)
-			fmt.Fprint(w, "billed")
-		}))
-		a := newAdmission(server, amount{bytes: math.MaxInt64, descriptors: connections}, prometheus.NewRegistry())
-
-		crowd := func() {
-			for i := range connections {
-				socket, _ := net.Pipe()
-				a.capacity.update(&holder{socket: socket, address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/32", i))}, func() {})
-			}
-		}
-		ended := make(chan struct{})
-		server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			defer close(ended)
-			if crowdsAfterHandler {
-				defer crowd()
-			} else {
-				crowd()
-			}
-			a.ServeHTTP(w, r)
-		})
-
-		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		go func() { _ = server.Serve(a.listener(l)) }()
-		defer server.Close()
-
-		d := &door{t: t, address: l.Addr().String()}
-		text, _ := io.ReadAll(d.dialFrom(1).write("GET / HTTP/1.0\r\n\r\n").reader)
-		<-ended
-		return handled.Load(), string(text)
+	var holders []*holder
+	for range 65 {
+		socket, _ := net.Pipe()
+		holders = append(holders, &holder{socket: socket})
+		c.update(holders[len(holders)-1], func() {})
 	}
 
-	t.Run("a request on a closed connection does not run", func(t *testing.T) {
-		ran, answer := serve(t, false)
-		assert.False(t, ran)
-		assert.Empty(t, answer)
-	})
-	t.Run("a connection stays open until its answer is sent", func(t *testing.T) {
-		ran, answer := serve(t, true)
-		assert.True(t, ran)
-		assert.Contains(t, answer, "billed")
-	})
+	for i, h := range holders {
+		short := c.admit(h, demand{bytes: 1})
+		assert.Equal(t, h.closed, short == ofDescriptors, "connection %d", i)
+		if short == noShortage {
+			c.release(h, demand{bytes: 1})
+		}
+	}
+	assert.True(t, slices.ContainsFunc(holders, func(h *holder) bool { return h.closed }))
+}
+
+func TestAnAnswerIsSentBeforeItsConnectionCanMakeRoom(t *testing.T) {
+	t.Parallel()
+	closeAfterHandler := func(p *Proxy, server *http.Server) {
+		server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			p.ServeHTTP(w, r)
+			assert.NoError(t, roomFor(r).caller.holder.socket.Close())
+		})
+	}
+
+	app := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "billed") }
+	s := startSite(t, startNode(t), app, func(c *setup) { c.adjust = closeAfterHandler })
+	assert.Equal(t, "billed", s.send("GET /").reply().text())
+}
+
+func TestAnUploadThatNeverFollowsItsAnswerHoldsNoRoom(t *testing.T) {
+	t.Parallel()
+	d := startDoor(t, unbounded, false)
+
+	denied := d.dialFrom(1).write("POST /deny HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5000\r\n\r\n")
+	assert.Equal(t, http.StatusTooManyRequests, denied.reply().StatusCode)
+	d.awaitHeld(func(_, active amount) bool { return active == amount{} })
 }
 
 func TestAFloodLeavesRoomForOtherAddresses(t *testing.T) {

@@ -78,7 +78,6 @@ func callersPart(process amount) amount {
 //   - Idle connections have the rest. The longest idle are closed to make room, so a new one always gets in.
 //
 // A connection is idle while it has no admitted request, also if it has sent a part of one.
-// Closing it must lose no answer, since the request would be billed as one whose caller has left.
 type capacity struct {
 	limit amount
 	// uploadWindow is how many bytes of bodies an HTTP/2 connection may send before the app reads them.
@@ -107,10 +106,9 @@ type holder struct {
 	requests         amount
 	// uploads is the sum of the lengths of its HTTP/2 requests' bodies.
 	uploads int64
-	// flushing lasts from the end of an HTTP/1 request's handler until net/http has sent the rest of its answer.
-	flushing bool
-	closed   bool
-	// evictedFor says why the capacity has closed it. A request that was already read may still reach the handler.
+	closed  bool
+	// evictedFor says why the capacity has closed it. A request that was already read may still
+	// reach the handler. It must not run, or it would be billed as one whose caller has left.
 	evictedFor resource
 
 	// counted is what the capacity's sums include. idleIn is nil unless the connection is idle.
@@ -121,10 +119,7 @@ type holder struct {
 }
 
 // demand is what one request holds.
-type demand struct {
-	bytes, upload, descriptors int64
-	http1                      bool
-}
+type demand struct{ bytes, upload, descriptors int64 }
 
 func (d demand) amount() amount { return amount{bytes: d.bytes, descriptors: d.descriptors} }
 
@@ -171,7 +166,7 @@ func (c *capacity) recount(h *holder) {
 		delete(c.byAddress, h.address)
 	}
 
-	idle := !h.closed && !h.flushing && h.requests == amount{}
+	idle := !h.closed && h.requests == amount{}
 	c.setIdle(h, idle)
 	if !idle {
 		c.active = c.active.plus(now)
@@ -238,7 +233,6 @@ func (c *capacity) release(h *holder, d demand) {
 	c.update(h, func() {
 		h.requests = h.requests.minus(d.amount())
 		h.uploads -= d.upload
-		h.flushing = d.http1
 	})
 }
 

@@ -73,6 +73,8 @@ type exchange struct {
 	outcome  outcome
 	report   report
 	finished bool
+	// hasLength says that the app's answer has declared its length, so its end may still be in net/http's buffer.
+	hasLength bool
 }
 
 func exchangeIn(ctx context.Context) *exchange {
@@ -161,7 +163,8 @@ func (x *exchange) receive(res *http.Response) error {
 	if res.StatusCode == http.StatusSwitchingProtocols {
 		return nil
 	}
-	if res.ProtoMajor == 1 && res.ContentLength >= 0 { // no trailer can follow, and the slots are freed before the last byte
+	x.hasLength = res.ProtoMajor == 1 && res.ContentLength >= 0
+	if x.hasLength { // no trailer can follow, and the slots are freed before the last byte
 		x.finish(x.in.Context())
 	}
 

@@ -79,7 +79,6 @@ func (c *callerConn) enter(state http.ConnState) {
 		c.headLines = 0
 		c.headBytes = 0
 		c.inHead.Store(true)
-		c.update(func() { c.holder.flushing = false })
 	case state == http.StateIdle && !c.seenHTTP2.Swap(true):
 		c.update(func() { c.holder.own += http2Bytes })
 	}

@@ -171,6 +171,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if x.upload != nil && !x.upload.complete.Load() {
 		p.discardUpload(w, r, x.upload.ReadCloser)
 	}
+	if x.hasLength && r.ProtoMajor == 1 { // once this returns, the connection may be closed as idle
+		_ = http.NewResponseController(w).Flush()
+	}
 }
 
 // screen refuses the requests that cannot be counted as the app would read them.
