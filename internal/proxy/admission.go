@@ -80,7 +80,8 @@ func newAdmission(server *http.Server, limit amount, reg prometheus.Registerer) 
 	}
 
 	a.capacity = &capacity{
-		limit: limit, uploadWindow: int64(server.HTTP2.MaxReceiveBufferPerConnection), byAddress: map[netip.Prefix]amount{},
+		limit: limit, uploadWindow: int64(server.HTTP2.MaxReceiveBufferPerConnection),
+		byAddress: map[netip.Prefix]amount{}, refusals: map[*holder]int64{},
 		closing: func(short resource) { a.closed.WithLabelValues(string(short)).Inc() },
 	}
 
@@ -176,16 +177,14 @@ func (a *admission) demandOf(r *http.Request, headerBytes int64) demand {
 	return d
 }
 
-// refuse answers with a problem. If too many refusals are still unsent, it closes the connection instead.
+// refuse answers with a problem. An HTTP/1 connection has only one refusal at a time.
 func (a *admission) refuse(w http.ResponseWriter, r *http.Request, caller *callerConn, problem headers.Problem, headerBytes int64) {
-	bytes := refusalBytes + headerBytes
-	defer afterResponse(w, r, func() { a.capacity.addRefusing(-bytes) })
-
-	if a.capacity.addRefusing(bytes) || r.ProtoMajor == 1 {
-		problem.Write(w)
-	} else if caller.holder.socket.Close() == nil {
-		a.capacity.closing(ofMemory)
+	if r.ProtoMajor > 1 {
+		bytes := refusalBytes + headerBytes
+		a.capacity.beginRefusal(&caller.holder, bytes)
+		defer afterResponse(w, r, func() { a.capacity.endRefusal(&caller.holder, bytes) })
 	}
+	problem.Write(w)
 }
 
 // afterResponse is for the end of a handler. An HTTP/2 stream lasts beyond that, until the caller has taken the response.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -207,9 +206,13 @@ func TestTheLongestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
+func capacityOf(limit amount) *capacity {
+	return newAdmission(NewServer(nil), limit, prometheus.NewRegistry()).capacity
+}
+
 func TestARequestDoesNotRunOnceItsConnectionHasMadeRoom(t *testing.T) {
 	t.Parallel()
-	c := &capacity{limit: amount{bytes: math.MaxInt64, descriptors: 64}, byAddress: map[netip.Prefix]amount{}, closing: func(resource) {}}
+	c := capacityOf(amount{bytes: math.MaxInt64, descriptors: 64})
 
 	var holders []*holder
 	for range 65 {
@@ -319,4 +322,26 @@ func TestAnHTTP2CallerThatTakesNoAnswersIsClosed(t *testing.T) {
 
 	require.Eventually(t, func() bool { return valueOf(t, d.closed.WithLabelValues(string(ofMemory))) == 1 }, stuckAfter, time.Millisecond)
 	d.awaitHeld(func(held, _ amount) bool { return held == amount{} && d.capacity.refusing == 0 })
+}
+
+func TestRefusalsCloseOnlyTheConnectionThatHasTheMost(t *testing.T) {
+	t.Parallel()
+	c := capacityOf(amount{bytes: 8 * 10 * refusalBytes, descriptors: math.MaxInt32})
+	connect := func() (h *holder, isOpen func() bool) {
+		socket, _ := net.Pipe()
+		return &holder{socket: socket}, func() bool { return socket.SetDeadline(time.Time{}) == nil }
+	}
+	flooder, flooderIsOpen := connect()
+	honest, honestIsOpen := connect()
+
+	for range 10 {
+		c.beginRefusal(flooder, refusalBytes)
+	}
+	require.True(t, flooderIsOpen())
+
+	for range 3 {
+		c.beginRefusal(honest, refusalBytes)
+	}
+	assert.False(t, flooderIsOpen())
+	assert.True(t, honestIsOpen())
 }

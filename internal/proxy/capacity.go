@@ -3,8 +3,10 @@ package proxy
 import (
 	"cmp"
 	"container/list"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -91,7 +93,8 @@ type capacity struct {
 	byAddress    map[netip.Prefix]amount
 	// The idle connections of busy addresses and of the others, with the longest idle first.
 	idleBusy, idleQuiet list.List
-	// refusing is the memory of refused requests whose answers are not yet sent.
+	// refusals has the memory of each HTTP/2 connection's refused requests whose answers are not yet sent. refusing is their sum.
+	refusals map[*holder]int64
 	refusing int64
 }
 
@@ -136,7 +139,7 @@ func (c *capacity) update(h *holder, change func()) {
 			break
 		}
 		longest.closed = true
-		longest.evictedFor = short
+		c.evictLocked(longest, short)
 		c.recount(longest)
 		evicted[longest.socket] = short
 	}
@@ -146,6 +149,12 @@ func (c *capacity) update(h *holder, change func()) {
 		c.closing(short)
 		_ = socket.Close() // it waits for the connection's reader, so the lock must be free
 	}
+}
+
+// evictLocked precedes the closing of a connection's socket.
+func (c *capacity) evictLocked(h *holder, short resource) {
+	c.addRefusalLocked(h, -c.refusals[h])
+	h.evictedFor = short
 }
 
 // recount brings the sums and the lists up to date with a connection.
@@ -236,11 +245,39 @@ func (c *capacity) release(h *holder, d demand) {
 	})
 }
 
-// addRefusing counts the memory of a refusal, which is negative at its end, and reports whether
-// refusals are within their bound. An HTTP/2 caller can send requests faster than it takes answers.
-func (c *capacity) addRefusing(bytes int64) bool {
+// beginRefusal counts the memory of a refusal. An HTTP/2 caller can send requests faster than it takes answers,
+// so beyond a bound this closes the connection that has the most. Its requests in flight end like those of a caller who has left.
+func (c *capacity) beginRefusal(h *holder, bytes int64) {
+	c.mu.Lock()
+	c.addRefusalLocked(h, bytes)
+	var worst *holder
+	if c.refusing > c.limit.bytes/8 {
+		worst = slices.MaxFunc(slices.Collect(maps.Keys(c.refusals)), func(a, b *holder) int { return cmp.Compare(c.refusals[a], c.refusals[b]) })
+		c.evictLocked(worst, ofMemory)
+	}
+	c.mu.Unlock()
+
+	if worst != nil {
+		c.closing(ofMemory)
+		_ = worst.socket.Close()
+	}
+}
+
+func (c *capacity) endRefusal(h *holder, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.addRefusalLocked(h, -bytes)
+}
+
+// addRefusalLocked ignores a connection that the capacity has closed, since its refusals are about to end.
+func (c *capacity) addRefusalLocked(h *holder, bytes int64) {
+	if h.evictedFor != noShortage {
+		return
+	}
+
 	c.refusing += bytes
-	return c.refusing <= c.limit.bytes/8
+	c.refusals[h] += bytes
+	if c.refusals[h] == 0 {
+		delete(c.refusals, h)
+	}
 }
