@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -54,17 +55,24 @@ func (d *Desk) replayAll() {
 	defer cancel()
 
 	background.Parallel(d.waiting.targets(), func(_ int, targets []target) {
-		if !d.anyAnswers(ctx, targets[:min(len(targets), probes)]) {
-			return
-		}
-
-		var workers errgroup.Group
-		workers.SetLimit(copies.MaxUpdates)
-		for _, at := range targets {
-			workers.Go(func() error { return background.Try(func() error { return d.replayRecord(ctx, at) }) })
-		}
-		_ = workers.Wait() // the next round tries again
+		// Tickets may have to wait for a missing region, while another takes the rest.
+		// Replayed together, two corrections of a record would each count the other as usage.
+		d.replayTargets(ctx, slices.DeleteFunc(slices.Clone(targets), func(at target) bool { return at.tickets }))
+		d.replayTargets(ctx, slices.DeleteFunc(targets, func(at target) bool { return !at.tickets }))
 	})
+}
+
+func (d *Desk) replayTargets(ctx context.Context, targets []target) {
+	if !d.anyAnswers(ctx, targets[:min(len(targets), probes)]) {
+		return
+	}
+
+	var workers errgroup.Group
+	workers.SetLimit(copies.MaxUpdates)
+	for _, at := range targets {
+		workers.Go(func() error { return background.Try(func() error { return d.replayRecord(ctx, at) }) })
+	}
+	_ = workers.Wait() // the next round tries again
 }
 
 // anyAnswers reports whether the store of one of the records answers, or the node has given up one of their corrections.

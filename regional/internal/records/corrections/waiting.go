@@ -37,21 +37,14 @@ type entry struct {
 	shared bool
 }
 
-// destination is the region that applies a correction. Tickets may have to wait for it
-// while another region takes the other corrections, so they are replayed apart.
-type destination struct {
-	region  string
-	tickets bool
-}
-
-// target is a record at its destination.
+// target is the corrections of a record in the region that applies them. Its tickets are a target of their own.
 type target struct {
-	destination
-	key string
+	region, key string
+	tickets     bool
 }
 
 func targetOf(c *report.Correction) target {
-	return target{destination{c.AppliedIn, hasTicket(&c.Correction)}, c.Account.Key}
+	return target{c.AppliedIn, c.Account.Key, hasTicket(&c.Correction)}
 }
 
 // waiting is the table of a node's held corrections. Its methods keep the node's sums in step, and return those that changed.
@@ -219,16 +212,16 @@ func (w *waiting) all() (entries []*entry) {
 	return entries
 }
 
-// targets returns those of each destination, in random order.
+// targets returns those of each region, in random order.
 func (w *waiting) targets() [][]target {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	grouped := map[destination][]target{}
+	byRegion := map[string][]target{}
 	for at := range w.byTarget {
-		grouped[at.destination] = append(grouped[at.destination], at)
+		byRegion[at.region] = append(byRegion[at.region], at)
 	}
-	return slices.Collect(maps.Values(grouped))
+	return slices.Collect(maps.Values(byRegion))
 }
 
 // of returns the entries of a target, oldest first. Doubted ones precede the others, since their markers expire.
