@@ -61,6 +61,8 @@ func (m *meteringFlags) addTo(h *proxy.Config) (err error) {
 		return errors.New("--estimate cannot be combined with --meter-tokens, which estimates each request itself")
 	case h.Attributes[tokens.ModelAttribute]+h.AttributeHeaders[tokens.ModelAttribute] != "":
 		return errors.New("--meter-tokens sets the attribute model; give that of --attribute or --attribute-header another name")
+	case h.KeyQuery != "" && m.appKey+m.appKeyFile != "":
+		return errors.New("--key-query cannot be combined with --app-key or --app-key-file, since the app would get the caller's key too; have callers send it in a header")
 	case len(m.config.Models) > 0 && m.pricesFile != "":
 		return errors.New("--models cannot be combined with --prices, whose file lists the models")
 	case slices.Contains(m.config.Models, ""):

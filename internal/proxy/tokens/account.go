@@ -12,10 +12,10 @@ import (
 )
 
 // callersHeaders reach the app. Any other could select another project of the operator, or an encoding that the meter cannot read.
-var callersHeaders = []string{"Accept", "Anthropic-Version", "Content-Encoding", "Content-Type", "Traceparent", "Tracestate"}
+var callersHeaders = []string{"Accept", "Anthropic-Version", "Content-Encoding", "Content-Type", "Traceparent"}
 
 // identityHeaders reach the app unless it has a key of its own. It may then be a third party, whose customer is the operator.
-var identityHeaders = []string{"Authorization", "X-Api-Key", "User-Agent", "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
+var identityHeaders = []string{"Authorization", "X-Api-Key", "User-Agent", "Tracestate", "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
 
 // publicHeaders are those of an answer that say nothing about the operator's account or its limits.
 var publicHeaders = []string{"Cache-Control", "Content-Encoding", "Content-Length", "Content-Type", "Retry-After", "Request-Id", "X-Request-Id", "X-Accel-Buffering"}

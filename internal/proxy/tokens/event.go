@@ -6,7 +6,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// lenient reads an answer as its caller would.
 // event is what the meter has read of one event of a stream, or of a whole answer.
 type event struct {
 	// output estimates the tokens in it.

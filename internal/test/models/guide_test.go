@@ -68,6 +68,7 @@ func TestMistakenFlags(t *testing.T) {
 		on + "--prices=f --models=smol":       "--models cannot be combined with --prices",
 		on + "--models=smol,":                 "--models has an empty name",
 		on + "--estimate=tokens=1":            "--estimate cannot be combined",
+		on + "--key-query=k --app-key=secret": "--key-query cannot be combined",
 		on + "--attribute=model=smol":         "sets the attribute model",
 		on + "--free-routes=tags":             `--free-routes: "tags" is no route`,
 		on + "--free-routes=/v1/*":            "--free-routes covers POST /v1/chat/completions",
