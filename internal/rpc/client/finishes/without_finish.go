@@ -20,7 +20,8 @@ func (s *sender) lacksFinish(ctx context.Context, err error) bool {
 	}
 
 	// A token of another role is also refused a Release.
-	if _, err := s.node.Release(ctx, &weirv1.ReleaseRequest{}); err != nil && !nodes.Invalid(err) {
+	_, err = s.node.Release(ctx, &weirv1.ReleaseRequest{})
+	if err != nil && !nodes.Invalid(err) && connect.CodeOf(err) != connect.CodeUnimplemented {
 		return false
 	}
 
