@@ -28,7 +28,7 @@ func floodFailures(r *loadRun) {
 
 	admitted := r.load.Checks
 	if r.capped { // the proxy may refuse requests, but must answer those that it passes on
-		admitted = r.app.reachedBy("load")
+		admitted = r.app.reachedByLoad()
 	}
 	others := admitted - r.load.withStatus(http.StatusInternalServerError)
 	r.bound(others == 0, "%d requests did not get the app's answer", others)

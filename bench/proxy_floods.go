@@ -35,7 +35,7 @@ func (f keyFlood) play(r *loadRun) {
 		r.flood(r.honest(path), senders{connections: r.size(10_000), request: func(sender, n int) string { return siteRequest(path, "load", key(sender, n)) }})
 	}
 
-	passed := r.app.reachedBy("load")
+	passed := r.app.reachedByLoad()
 	r.bound(passed == min(siteLimit, r.load.Checks), "%d requests passed a limit of %d", passed, siteLimit)
 }
 

@@ -160,7 +160,7 @@ func (c loadConditions) play(cluster *lab.Cluster, selects func(row string) bool
 	row := cluster.Table("load", "sent|%d", "reached the app|%d", "refused by the proxy|%d", "p99 (ms)|%.0f", "honest: refused|%d", "undecided|%d",
 		"error of the bills|%d", "slots left|%d", "connections to the node|%d", "proxy: CPU (cores)|%.2f", "proxy: peak RSS (MiB)|%d")
 	for i, r := range runs {
-		row(r.title(), r.load.Checks, r.app.reachedBy("load"), r.refused, r.load.Took(99), r.customers.Checks-r.customers.Allowed, r.undecidedChecks,
+		row(r.title(), r.load.Checks, r.app.reachedByLoad(), r.refused, r.load.Took(99), r.customers.Checks-r.customers.Allowed, r.undecidedChecks,
 			billErrors[i], r.slotsLeft, r.connections, r.cores, r.peakMiB)
 		r.bound(billErrors[i] == 0, "the exported bills are off by %d", billErrors[i])
 	}

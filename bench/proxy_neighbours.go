@@ -48,7 +48,7 @@ func (c loadConditions) playBesideNeighbours(t *lab.Trial, weir string, selects 
 				var n neighbours
 				play := func(r *loadRun) { n.watchDuring(r, keyFlood{http2: protocol == "HTTP/2"}.play) }
 				r := c.run(startServeWithNeighbour(t, weir), form, proxyLoad{name: name, play: play, restart: true, longFlood: neighboursFloodTime}, 1)
-				row(r.title(), r.load.Checks, r.app.reachedBy("load"), r.customers.Checks-r.customers.Allowed, n.byFailureMode, n.unseen, n.loans, n.refusedLoans,
+				row(r.title(), r.load.Checks, r.app.reachedByLoad(), r.customers.Checks-r.customers.Allowed, n.byFailureMode, n.unseen, n.loans, n.refusedLoans,
 					n.usagePause.Seconds(), n.consoleTime.Milliseconds(), r.peakMiB)
 			})
 		}

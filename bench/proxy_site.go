@@ -90,10 +90,10 @@ func (a *siteApp) record(r *http.Request) {
 	}
 }
 
-func (a *siteApp) reachedBy(agent string) int {
+func (a *siteApp) reachedByLoad() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.reached[agent]
+	return a.reached["load"]
 }
 
 func (a *siteApp) owedByKey() map[string]owed {

@@ -71,10 +71,10 @@ func (j *jobs) heal() {
 	j.split.Store(false)
 }
 
-// accept returns the report of a job whose check, of cost 1, was decided in a region.
-func (j *jobs) accept(region, id string) regional.Adjustment {
+// accept returns the report of a job whose check, of cost 1, was decided in region c.
+func (j *jobs) accept(id string) regional.Adjustment {
 	job := undecidedJob(customer, id)
-	job.Receipt = j.ask(j.t, region, regional.Request{}).Receipt
+	job.Receipt = j.ask(j.t, "c", regional.Request{}).Receipt
 	job.CheckedAt = time.Time{}
 	job.Ending.Check = ending.Receipted
 
@@ -97,7 +97,7 @@ func (j *jobs) report(region string, job regional.Adjustment) error {
 func TestAJobThatReachesBothSidesOfASplitIsBilledOnce(t *testing.T) {
 	t.Run("with a receipt", func(t *testing.T) {
 		withJobs(t, func(t *testing.T, j *jobs) {
-			job := j.accept("c", "1")
+			job := j.accept("1")
 			j.cutOff()
 
 			require.NoError(t, j.report("c", job))
@@ -127,8 +127,8 @@ func TestAJobThatReachesBothSidesOfASplitIsBilledOnce(t *testing.T) {
 
 	t.Run("held before gossip notices", func(t *testing.T) {
 		withJobs(t, func(t *testing.T, j *jobs) {
-			job := j.accept("c", "1")
-			other := j.accept("c", "2")
+			job := j.accept("1")
+			other := j.accept("2")
 			j.silence("c")
 			require.NoError(t, j.report("a", job))
 			require.NoError(t, j.report("a", other))
@@ -146,8 +146,8 @@ func TestAJobThatReachesBothSidesOfASplitIsBilledOnce(t *testing.T) {
 func TestAHeldTicketHoldsUpNoSettle(t *testing.T) {
 	const settles = 6
 	withJobs(t, func(t *testing.T, j *jobs) {
-		job := j.accept("c", "job")
-		receipt := j.accept("c", "other").Receipt
+		job := j.accept("job")
+		receipt := j.accept("other").Receipt
 
 		j.silence("c")
 		for i := range settles {
@@ -188,9 +188,9 @@ func TestAnotherRegionBillsTheJobsOfOneThatIsGone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withJobs(t, func(t *testing.T, j *jobs) {
-				reported := j.accept("c", "1")
+				reported := j.accept("1")
 				require.NoError(t, j.report("c", reported))
-				open := j.accept("c", "2")
+				open := j.accept("2")
 
 				j.cutOff()
 				require.ErrorIs(t, j.report("a", open), quota.ErrUnavailable)

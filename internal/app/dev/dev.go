@@ -69,6 +69,15 @@ func (c *Config) Register(f *pflag.FlagSet) {
 
 // Run serves until ctx ends.
 func (c *Config) Run(ctx context.Context) error {
+	if c.local != nil { // the last requests need all regions
+		var stop context.CancelFunc
+		ctx, stop = c.local.OutlastProxy(ctx)
+		defer stop()
+	}
+	return c.serve(ctx)
+}
+
+func (c *Config) serve(ctx context.Context) error {
 	bind := cmp.Or(c.Bind, loopback)
 	if err := app.CheckBind(bind); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
@@ -76,12 +85,6 @@ func (c *Config) Run(ctx context.Context) error {
 	rows, err := rowsWithPolicies(ctx)
 	if err != nil {
 		return err
-	}
-
-	if c.local != nil { // the last requests need all regions
-		var stop context.CancelFunc
-		ctx, stop = c.local.OutlastProxy(ctx)
-		defer stop()
 	}
 
 	group, ctx := errgroup.WithContext(ctx)
