@@ -194,7 +194,7 @@ func (m *Metrics) Decided(allowed bool, verdicts []Verdict, took time.Duration) 
 	for i := range verdicts {
 		v := &verdicts[i]
 		decision, source := decisionDenied, slices.Index(sources[:], v.Source)
-		if v.Allowed {
+		if !v.denies(allowed) {
 			decision = decisionAllowed
 		} else if v.Policy.Shadow {
 			decision = decisionShadowDenied

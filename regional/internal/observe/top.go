@@ -21,7 +21,7 @@ const (
 )
 
 // HotKey is the traffic of one limit. Attributes are those of one check, including secret ones.
-// Denied includes the checks that a shadow policy would have denied.
+// Denied includes the admitted checks that a shadow policy would have denied.
 type HotKey struct {
 	quota.Limit
 	Attributes     map[string]string
@@ -88,7 +88,7 @@ func (h *HotKeys) See(allowed bool, verdicts []Verdict, sightings func() []Sight
 	}
 	for _, c := range *t {
 		if c.exact {
-			c.add(verdicts, 1)
+			c.add(allowed, verdicts, 1)
 			continue
 		}
 		sampled := &c.denied
@@ -101,7 +101,7 @@ func (h *HotKeys) See(allowed bool, verdicts []Verdict, sightings func() []Sight
 			if c.subjects != nil {
 				c.addSubjects(sightings(), weight)
 			} else {
-				c.add(verdicts, weight)
+				c.add(allowed, verdicts, weight)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ type keyCounter struct {
 	subjects map[subject.Subject]*subject.Traffic
 }
 
-func (c *keyCounter) add(verdicts []Verdict, weight int64) {
+func (c *keyCounter) add(allowed bool, verdicts []Verdict, weight int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range verdicts {
@@ -137,7 +137,8 @@ func (c *keyCounter) add(verdicts []Verdict, weight int64) {
 			}
 			c.keys[id] = k
 		}
-		if k.Checks += weight; !v.Allowed {
+		k.Checks += weight
+		if v.denies(allowed) {
 			k.Denied += weight
 		}
 	}

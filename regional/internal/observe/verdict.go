@@ -10,3 +10,7 @@ type Verdict struct {
 	// Attributes that the limit matched.
 	Attributes map[string]string
 }
+
+// denies reports whether the verdict counts as a denial of a check. That of a shadow policy counts only
+// if the check was admitted, since enforcing the policy would add no other denial.
+func (v *Verdict) denies(admitted bool) bool { return !v.Allowed && (admitted || !v.Policy.Shadow) }
