@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/weirhq/weir/internal/base/decimal"
 )
 
 // Diff says field by field how two sets of policies differ.
@@ -37,8 +39,14 @@ func Diff(before, after []Policy) (changes []string) {
 				if reflect.DeepEqual(a.Interface(), b.Interface()) {
 					continue // much faster than their texts
 				}
-				if a, b := was.fieldText(f), is.fieldText(f); a != b {
-					changes = append(changes, fmt.Sprintf("%s: %s %s -> %s", id, f.Name, a, b))
+				from := was.fieldText(f)
+				to := is.fieldText(f)
+				if from == to && a.CanFloat() { // rounding hides the change
+					from = text(a)
+					to = text(b)
+				}
+				if from != to {
+					changes = append(changes, fmt.Sprintf("%s: %s %s -> %s", id, f.Name, from, to))
 				}
 			}
 		}
@@ -54,6 +62,8 @@ func (p *Policy) fieldText(f reflect.StructField) string {
 		return "[]"
 	case f.Name == "ignoreRouteCase" && !v.IsNil():
 		return strconv.FormatBool(p.IgnoreRouteCase)
+	case v.CanFloat() && decimal.IsLong(v.Float()):
+		return decimal.Readable(v.Float())
 	}
 	if algorithms, limited := optionFields[f.Name]; !v.IsZero() || limited && !slices.Contains(algorithms, p.algorithm()) {
 		return text(v)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"reflect"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/rogpeppe/go-internal/txtar"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -230,6 +232,26 @@ func TestDiff(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
+}
+
+func TestARateIsWrittenWithoutEndlessDecimals(t *testing.T) {
+	withRate := func(rate string) []quota.Policy {
+		return parse(t, `- { id: p, match: { plan: free }, key: k, limit: "`+rate+`", onStoreFailure: open }`)
+	}
+	assert.Equal(t, []string{"p: capacity 1000 -> 2000", "p: refillPerDay 142.86 -> 285.71"}, quota.Diff(withRate("1000/7d"), withRate("2000/7d")))
+	assert.Equal(t, []string{"p: refillPerDay 142.85714285714286 -> 142.86"}, quota.Diff(withRate("1000/7d"), withRate("142.86/d, burst 1000")))
+
+	rapid.Check(t, func(t *rapid.T) {
+		rate := fmt.Sprintf("%d/%d%s%s", rapid.IntRange(20, 100_000).Draw(t, "count"), rapid.IntRange(1, 500).Draw(t, "units"),
+			rapid.SampledFrom([]string{"s", "m", "h", "d", "w"}).Draw(t, "unit"), rapid.SampledFrom([]string{"", ", burst 20"}).Draw(t, "burst"))
+		text, err := quota.Marshal(withRate(rate))
+		require.NoError(t, err)
+		assert.NotRegexp(t, `\.\d{10}`, string(text))
+
+		read, err := quota.Parse(text)
+		require.NoError(t, err)
+		assert.Equal(t, withRate(rate), read)
+	})
 }
 
 func TestLint(t *testing.T) {

@@ -97,7 +97,7 @@ func (p Policy) MarshalJSON() ([]byte, error) {
 	return json.Marshal(policyJSON{p.ID, p.Conditions(), (*policyFields)(&p), p.writtenRouteCase()})
 }
 
-// MarshalYAML writes what MarshalJSON writes.
+// MarshalYAML writes what MarshalJSON writes, but a rate such as 1000/7d in place of a refill with endless decimals.
 func (p Policy) MarshalYAML() (any, error) {
 	var n yaml.Node
 	if p.Unreadable != nil {
@@ -106,7 +106,8 @@ func (p Policy) MarshalYAML() (any, error) {
 		}
 		return n.Content[0], nil
 	}
-	if len(p.MatchAny) == 0 && !p.ExactRouteCase && !p.showsCredentials() {
+	rate := p.fractionalRate()
+	if rate == "" && len(p.MatchAny) == 0 && !p.ExactRouteCase && !p.showsCredentials() {
 		return policyFields(p), nil
 	}
 
@@ -117,6 +118,11 @@ func (p Policy) MarshalYAML() (any, error) {
 	}
 	scalar := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
 
+	for i := 0; rate != "" && i < len(n.Content); i += 2 {
+		if n.Content[i].Value == "capacity" { // the refill follows it
+			n.Content = slices.Replace(n.Content, i, i+4, scalar("limit"), scalar(rate))
+		}
+	}
 	if len(conditions) > 0 {
 		match, err := flowNode(conditions)
 		if err != nil {

@@ -66,9 +66,9 @@ func (p *Policy) deniesAll() bool {
 	return size != nil && *size == 0 && !selects && !p.Shadow && p.Algorithm != Quota
 }
 
-// attributeNames returns each attribute of key, match and except once.
+// attributeNames returns each attribute of key, breakdown, match and except once.
 func (p *Policy) attributeNames() []string {
-	names := slices.Clone(p.Key)
+	names := slices.Concat(p.Key, p.Breakdown)
 	for attribute := range p.patterns() {
 		names = append(names, attribute)
 	}

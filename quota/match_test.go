@@ -207,6 +207,10 @@ func TestLintFindsAttributesInTheWrongCase(t *testing.T) {
 	} {
 		assert.Equal(t, []string{"p: gateways send " + want + "; attribute names are case-sensitive"}, quota.Lint(single(t, fields).Set().Policies))
 	}
+	split := single(t, "algorithm: quota, breakdown: [Route, apikey, model], secret: apikey")
+	assert.Equal(t, []string{
+		"p: gateways send route, not Route; attribute names are case-sensitive", "p: gateways send apiKey, not apikey; attribute names are case-sensitive",
+	}, quota.Lint(split.Set().Policies))
 	assert.Empty(t, quota.Lint(single(t, "key: [apikey], secret: apikey, match: {descriptor: apikey}").Set().Policies))
 }
 

@@ -2,11 +2,14 @@ package quota
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"math/big"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/decimal"
 )
 
 // spanText has groups for the number of a time, and for its unit with any further parts: 1h30m.
@@ -129,4 +132,28 @@ func (r rate) expand(p *Policy) (c checks) {
 		c.want(false, "limit", "cannot be a rate in a concurrency limit", "write the number of requests in flight")
 	}
 	return c
+}
+
+// maxRateUnits bounds the time of the rates that fractionalRate tries.
+const maxRateUnits = 3600
+
+// fractionalRate writes a refill that has no short decimal form as a rate that gives exactly it,
+// such as 1000/7d. It returns "" for any other refill.
+func (n *Numbers) fractionalRate() string {
+	perUnit := n.RefillPerSecond + n.RefillPerMinute + n.RefillPerHour + n.RefillPerDay
+	if n.Capacity == nil || !decimal.IsLong(perUnit) {
+		return ""
+	}
+	unit := map[float64]string{n.RefillPerSecond: "s", n.RefillPerMinute: "m", n.RefillPerHour: "h", n.RefillPerDay: "d"}[perUnit]
+
+	capacity := float64(*n.Capacity)
+	if units := math.Round(capacity / perUnit); capacity/units == perUnit {
+		return fmt.Sprintf("%.0f/%.0f%s", capacity, units, unit)
+	}
+	for units := 2.0; units <= maxRateUnits; units++ {
+		if count := math.Round(perUnit * units); count/units == perUnit {
+			return fmt.Sprintf("%.0f/%.0f%s, burst %.0f", count, units, unit, capacity)
+		}
+	}
+	return ""
 }
