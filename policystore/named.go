@@ -9,6 +9,7 @@ import (
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/paging"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/quota"
 )
 
 // UseNames lets searches find the customers whose id or name has a text. Call it before the store is in use.
@@ -44,8 +45,8 @@ func (s *Store) WithNamedCustomers(ctx context.Context, q OverrideQuery) (Overri
 	return q, err
 }
 
-// SearchAudit is Audit for a person. Without a Key, the Subject may have another letter case, and may
-// be a customer's id or name. It then also finds the overrides, top-ups, resets and blocks of that customer.
+// SearchAudit is Audit for a person. Without a Key, the Subject may have another letter case, and may be a customer's
+// id or name, a digest, or NAME=VALUE. It then also finds the overrides, top-ups, resets and blocks of that subject.
 func (s *Store) SearchAudit(ctx context.Context, q AuditQuery) (entries []AuditEntry, more bool, err error) {
 	q.Actor = strings.TrimSpace(q.Actor)
 	q.Subject = strings.TrimSpace(q.Subject)
@@ -57,40 +58,67 @@ func (s *Store) SearchAudit(ctx context.Context, q AuditQuery) (entries []AuditE
 	return s.Audit(ctx, q)
 }
 
-// addMeanings adds what a query's subject may stand for. An exact id stands for no other spelling.
+// addMeanings adds what a query's subject may stand for.
 func (s *Store) addMeanings(ctx context.Context, q *AuditQuery) error {
 	set, err := s.Newest(ctx)
 	if err != nil {
 		return err
 	}
-	customers, err := s.customersNamed(ctx, q.Subject)
+	isExact, err := s.addText(ctx, q, set, q.Subject)
+
+	name, value, isPair := strings.Cut(q.Subject, "=")
+	switch {
+	case err != nil, isExact, !isPair, value == "":
+	case strings.EqualFold(name, directory.CustomerAttribute):
+		_, err = s.addText(ctx, q, quota.Set{}, value)
+	default: // entries have no names, and may hold the value as a digest
+		hashed := keyDigests(keyhash.Of(value))
+		q.OrValues = slices.Concat(q.OrValues, []string{value}, hashed, digestsLike(value), digestsLike(keyhash.Prefix+value))
+	}
+	return err
+}
+
+// addText adds the policies and customers that a text may name. An exact id stands for no other spelling.
+func (s *Store) addText(ctx context.Context, q *AuditQuery, set quota.Set, text string) (isExact bool, err error) {
+	customers, err := s.customersNamed(ctx, text)
 	if err != nil {
-		return err
+		return false, err
 	}
 
-	exact := slices.IndexFunc(customers, func(c directory.Customer) bool { return c.ID == q.Subject })
+	exact := slices.IndexFunc(customers, func(c directory.Customer) bool { return c.ID == text })
 	switch {
 	case exact >= 0:
-		return s.addCustomer(ctx, q, customers[exact])
-	case set.Policy(q.Subject) != nil:
-		return nil
+		return true, s.addCustomer(ctx, q, customers[exact])
+	case set.Policy(text) != nil:
+		return true, nil
 	}
 
-	// The directory may not know the customer, or no longer.
-	q.OrSubjects = []string{strings.ToLower(q.Subject)}
-	q.OrValues = []string{q.Subject, strings.ToLower(q.Subject)}
+	q.OrValues = append(q.OrValues, digestsLike(text)...)
 	for i := range set.Policies {
-		if id := set.Policies[i].ID; strings.EqualFold(id, q.Subject) {
+		if id := set.Policies[i].ID; strings.EqualFold(id, text) {
 			q.OrSubjects = append(q.OrSubjects, id)
 		}
 	}
+
+	customers = slices.DeleteFunc(customers, func(c directory.Customer) bool {
+		return !strings.EqualFold(c.ID, text) && !strings.EqualFold(c.Name, text)
+	})
+	// The directory may not know the customer, or no longer.
+	for _, id := range slices.Compact([]string{text, strings.ToLower(text)}) {
+		customers = append(customers, directory.Customer{ID: id})
+	}
 	for _, c := range customers {
-		if !strings.EqualFold(c.ID, q.Subject) && !strings.EqualFold(c.Name, q.Subject) {
-			continue
-		}
 		if err := s.addCustomer(ctx, q, c); err != nil {
-			return err
+			return false, err
 		}
+	}
+	return false, nil
+}
+
+// digestsLike returns the forms in which entries can hold a digest, which may be an API key hash. Other texts have none.
+func digestsLike(text string) []string {
+	if hash, isDigest := keyhash.ParseDigest(text); isDigest {
+		return keyDigests(hash)
 	}
 	return nil
 }

@@ -42,6 +42,8 @@ type Backend interface {
 	Policies(ctx context.Context, revision int64) ([]byte, error)
 	// PastQuotas visits every revision, newest first, with a JSON array of at least its quotas.
 	PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error
+	// LastRevisionWith returns the newest in which a policy's key had this many attributes, or 0.
+	LastRevisionWith(ctx context.Context, policy string, keyLength int) (int64, error)
 	// Fills holds the generations of filled rate limits.
 	Fills() FillRows
 

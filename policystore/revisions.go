@@ -114,6 +114,21 @@ func (s *Store) Get(ctx context.Context, revision int64) (Revision, []quota.Poli
 	return list[0], d.policies, nil
 }
 
+// LastSetWith returns the newest revision in which a policy's key had this many attributes, or an empty set.
+// It is for Weir's own use.
+func (s *Store) LastSetWith(ctx context.Context, policy string, keyLength int) (quota.Set, error) {
+	revision, err := s.rows.LastRevisionWith(ctx, policy, keyLength)
+	if err != nil {
+		return quota.Set{}, err
+	}
+
+	d, err := s.numbered(ctx, revision)
+	if err != nil {
+		return quota.Set{}, err
+	}
+	return quota.Set{Revision: revision, Policies: d.policies}, nil
+}
+
 func errNoRevision(number int64) error {
 	return fmt.Errorf("%w: there is no revision %d; see weir policy history", quota.ErrNotFound, number)
 }

@@ -6,6 +6,7 @@ package memory
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -72,6 +73,23 @@ func (b *Backend) Policies(_ context.Context, revision int64) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.policies[revision-1], nil
+}
+
+// LastRevisionWith returns the newest in which a policy's key had this many attributes, or 0.
+func (b *Backend) LastRevisionWith(_ context.Context, policy string, keyLength int) (int64, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	for i, text := range slices.Backward(b.policies) {
+		var set quota.Set
+		if err := json.Unmarshal(text, &set.Policies); err != nil {
+			return 0, err
+		}
+		if p := set.Policy(policy); p != nil && len(p.Key) == keyLength {
+			return b.revisions[i].Number, nil
+		}
+	}
+	return 0, nil
 }
 
 // PastQuotas visits every revision with all its policies, newest first.

@@ -86,6 +86,14 @@ func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte
 	return policies, pgtx.Translate(err)
 }
 
+// LastRevisionWith returns the newest in which a policy's key had this many attributes, or 0. It is for Weir's own use.
+func (b *Backend) LastRevisionWith(ctx context.Context, policy string, keyLength int) (revision int64, err error) {
+	err = b.db.QueryRow(ctx, `SELECT coalesce((SELECT number FROM revisions
+		WHERE jsonb_path_exists(policies, '$[*] ? (@.id == $id && @.key.size() == $length)', jsonb_build_object('id', $1::text, 'length', $2::int))
+		ORDER BY number DESC LIMIT 1), 0)`, policy, keyLength).Scan(&revision)
+	return revision, pgtx.Translate(err)
+}
+
 // PastQuotas visits every revision with the JSON of its calendar quotas, newest first. It is for Weir's own use.
 func (b *Backend) PastQuotas(ctx context.Context, visit func(policystore.Revision, []byte) error) error {
 	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, r.keying, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')

@@ -24,6 +24,7 @@ import (
 func Run(t *testing.T, newBackend func(*testing.T) policystore.Backend) {
 	for name, test := range map[string]func(*testing.T, policystore.Backend){
 		"Revisions":       revisions,
+		"FormerPolicies":  formerPolicies,
 		"Conflict":        conflict,
 		"ParallelApplies": parallelApplies,
 		"DoubtfulNames":   doubtfulNames,
@@ -76,6 +77,22 @@ func fails(t *testing.T, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {
 		t.Fatalf("got error %v, want %v", got, want)
+	}
+}
+
+func formerPolicies(t *testing.T, rows policystore.Backend) {
+	s := policystore.New(rows)
+	byAddress := policy("a", 3)
+	byAddress.Key = []string{"ip"}
+	for _, p := range []quota.Policy{policy("a", 1), policy("a", 2), byAddress, policy("b", 1)} {
+		apply(t, s, policystore.Change{Policies: []quota.Policy{p}})
+	}
+	apply(t, s, policystore.Change{Delete: []string{"a"}})
+
+	for keyLength, want := range map[int]int64{1: 4, 2: 2, 3: 0} {
+		set, err := s.LastSetWith(t.Context(), "a", keyLength)
+		equal(t, err, nil)
+		equal(t, set.Revision, want)
 	}
 }
 
