@@ -32,9 +32,12 @@ func (l *Limiter) remember(k *check, verdicts []Verdict) {
 	}
 	for i := range verdicts {
 		v, kind := &verdicts[i], recent.Other
-		if !v.Allowed || k.Look {
+		switch {
+		case k.Look:
+			kind = recent.Explained
+		case !v.Allowed:
 			kind = recent.Logged
-		} else if v.Account != nil {
+		case v.Account != nil:
 			kind = recent.Reported
 		}
 		_, attributes := k.customerOf(&v.Limit)

@@ -43,6 +43,8 @@ type Resolver struct {
 	Customers Customers
 	// Sources are asked in order, until one knows the identifier.
 	Sources []Source
+	// Checked has only the values of recent checks. It is nil on a node.
+	Checked Source
 }
 
 // redisKey matches the key of a limit. The groups are its part without generation and algorithm, its policy or meter, and the mark of a quota.

@@ -17,38 +17,59 @@ import (
 // Nodes returns a source that asks all live nodes but the one of the given name. client sends the cluster secret.
 func Nodes(nodeURLs func() map[string]string, client *http.Client, except string) Source {
 	return func(ctx context.Context, identifiers []string) (Meanings, error) {
-		ctx, cancel := context.WithTimeout(ctx, wire.NodeWait)
-		defer cancel()
 		urls := maps.Clone(nodeURLs())
 		delete(urls, except)
-		nodes := slices.Sorted(maps.Keys(urls))
-		answers, errs := make([][]*weirv1.RecallResponse, len(nodes)), make([]error, len(nodes))
-		background.Parallel(nodes, func(i int, node string) {
-			var err error
-			answers[i], err = askNode(ctx, weirv1connect.NewNameServiceClient(client, urls[node]), identifiers)
-			if err != nil {
-				errs[i] = fmt.Errorf("node %s does not answer", node)
-			}
-		})
-		found := Meanings{}
-		for _, ofNode := range answers {
-			for i, answer := range ofNode {
-				for _, m := range answer.GetMeanings() {
-					found.Add(identifiers[i], m.GetAttributes())
-				}
-			}
-		}
-		return found, errors.Join(errs...)
+		return question{identifiers: identifiers}.askAll(ctx, urls, client)
 	}
 }
 
-// askNode returns an answer for each identifier.
-func askNode(ctx context.Context, node weirv1connect.NameServiceClient, identifiers []string) ([]*weirv1.RecallResponse, error) {
+// RecentChecks returns a source of the values that checks have lately carried to some nodes.
+func RecentChecks(nodeURLs func() map[string]string, client *http.Client) Source {
+	return func(ctx context.Context, identifiers []string) (Meanings, error) {
+		return question{identifiers: identifiers, checked: true}.askAll(ctx, nodeURLs(), client)
+	}
+}
+
+// question is what a RecallRequest asks.
+type question struct {
+	identifiers []string
+	checked     bool
+}
+
+func (q question) askAll(ctx context.Context, urls map[string]string, client *http.Client) (Meanings, error) {
+	ctx, cancel := context.WithTimeout(ctx, wire.NodeWait)
+	defer cancel()
+
+	nodes := slices.Sorted(maps.Keys(urls))
+	answers := make([][]*weirv1.RecallResponse, len(nodes))
+	errs := make([]error, len(nodes))
+	background.Parallel(nodes, func(i int, node string) {
+		var err error
+		answers[i], err = q.ask(ctx, weirv1connect.NewNameServiceClient(client, urls[node]))
+		if err != nil {
+			errs[i] = fmt.Errorf("node %s does not answer", node)
+		}
+	})
+
+	found := Meanings{}
+	for _, ofNode := range answers {
+		for i, answer := range ofNode {
+			for _, m := range answer.GetMeanings() {
+				found.Add(q.identifiers[i], m.GetAttributes())
+			}
+		}
+	}
+	return found, errors.Join(errs...)
+}
+
+// ask returns an answer for each identifier.
+func (q question) ask(ctx context.Context, node weirv1connect.NameServiceClient) ([]*weirv1.RecallResponse, error) {
+	identifiers := q.identifiers
 	if len(identifiers) == 0 {
 		return nil, nil
 	}
 
-	r, err := node.Recall(ctx, &weirv1.RecallRequest{Identifier: identifiers[0], Others: identifiers[1:]})
+	r, err := node.Recall(ctx, &weirv1.RecallRequest{Identifier: identifiers[0], Others: identifiers[1:], Checked: q.checked})
 	if err != nil {
 		return nil, err
 	}

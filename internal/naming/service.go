@@ -19,8 +19,8 @@ const maxArguments = 64
 // Service is NameService.
 type Service struct {
 	Resolver *Resolver
-	// Own is what a node knows by itself. It is nil on a coordinator.
-	Own Source
+	// Own is what a node knows by itself, and Checked what recent checks have told it. Both are nil on a coordinator.
+	Own, Checked Source
 }
 
 // ResolveName reads arguments, and hides the secrets that it had to look up.
@@ -59,9 +59,14 @@ func Resolve(ctx context.Context, resolver *Resolver, set quota.Set, r *weirv1.R
 
 // Recall returns what this node knows of some identifiers.
 func (s Service) Recall(ctx context.Context, r *weirv1.RecallRequest) (_ *weirv1.RecallResponse, err error) {
+	source := s.Own
+	if r.GetChecked() {
+		source = s.Checked
+	}
+
 	var found Meanings
-	if s.Own != nil {
-		found, err = s.Own(ctx, append([]string{r.GetIdentifier()}, r.GetOthers()...))
+	if source != nil {
+		found, err = source(ctx, append([]string{r.GetIdentifier()}, r.GetOthers()...))
 	}
 	out := recalled(found[r.GetIdentifier()])
 	for _, other := range r.GetOthers() {

@@ -133,6 +133,21 @@ func (n *Node) Recall(ctx context.Context, identifiers []string) (Meanings, erro
 	return found, pass(directoryKeys(n.Customers), hashes)
 }
 
+// RecallChecked is a Source of the values in recent checks alone.
+func (n *Node) RecallChecked(_ context.Context, identifiers []string) (Meanings, error) {
+	found := Meanings{}
+	index := n.Index()
+	if index == nil {
+		return found, nil
+	}
+
+	w := newWanted(index, identifiers)
+	for l := range n.Recent.Checked() {
+		w.matchValues(l, found)
+	}
+	return found, nil
+}
+
 // wanted indexes identifiers, so that the time of a pass does not depend on their number.
 type wanted struct {
 	index   *quota.Index

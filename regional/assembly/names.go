@@ -12,5 +12,5 @@ import (
 func nodeNames(limiter *regional.Limiter, view func() *member.View, client *http.Client) naming.Service {
 	own := &naming.Node{Index: limiter.Index, Recent: limiter.Recent, Customers: limiter.Customers}
 	sources := []naming.Source{own.Recall, naming.Nodes(func() map[string]string { return view().URLs }, client, limiter.Node)}
-	return naming.Service{Resolver: &naming.Resolver{Policies: own.Policies, Customers: own, Sources: sources}, Own: own.Recall}
+	return naming.Service{Resolver: &naming.Resolver{Policies: own.Policies, Customers: own, Sources: sources}, Own: own.Recall, Checked: own.RecallChecked}
 }

@@ -181,7 +181,9 @@ type RecallRequest struct {
 	// Identifier is a value, a digest or a Redis key.
 	Identifier string `protobuf:"bytes,1,opt,name=identifier,proto3" json:"identifier,omitempty"`
 	// Others are further identifiers to find in the same pass.
-	Others        []string `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
+	Others []string `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
+	// Checked searches only the values of recent checks, and not those of looks, overrides or the directory.
+	Checked       bool `protobuf:"varint,3,opt,name=checked,proto3" json:"checked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,6 +230,13 @@ func (x *RecallRequest) GetOthers() []string {
 		return x.Others
 	}
 	return nil
+}
+
+func (x *RecallRequest) GetChecked() bool {
+	if x != nil {
+		return x.Checked
+	}
+	return false
 }
 
 // RecallResponse is empty when the node does not know the identifier.
@@ -356,12 +365,13 @@ const file_weir_v1_name_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fConditionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"G\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"a\n" +
 	"\rRecallRequest\x12\x1e\n" +
 	"\n" +
 	"identifier\x18\x01 \x01(\tR\n" +
 	"identifier\x12\x16\n" +
-	"\x06others\x18\x02 \x03(\tR\x06others\"o\n" +
+	"\x06others\x18\x02 \x03(\tR\x06others\x12\x18\n" +
+	"\achecked\x18\x03 \x01(\bR\achecked\"o\n" +
 	"\x0eRecallResponse\x12,\n" +
 	"\bmeanings\x18\x01 \x03(\v2\x10.weir.v1.MeaningR\bmeanings\x12/\n" +
 	"\x06others\x18\x02 \x03(\v2\x17.weir.v1.RecallResponseR\x06others\"\x8a\x01\n" +

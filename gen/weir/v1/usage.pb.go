@@ -435,7 +435,9 @@ type GetUsageRequest struct {
 	// Daily adds the usage by day to each entry.
 	Daily bool `protobuf:"varint,7,opt,name=daily,proto3" json:"daily,omitempty"`
 	// Breakdown adds the usage by the attributes in the quota's breakdown to each entry, with daily for each day.
-	Breakdown     bool `protobuf:"varint,8,opt,name=breakdown,proto3" json:"breakdown,omitempty"`
+	Breakdown bool `protobuf:"varint,8,opt,name=breakdown,proto3" json:"breakdown,omitempty"`
+	// Breakdown by names one of those attributes. Each row then has the sum of one of its values. It needs breakdown.
+	BreakdownBy   string `protobuf:"bytes,9,opt,name=breakdown_by,json=breakdownBy,proto3" json:"breakdown_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -524,6 +526,13 @@ func (x *GetUsageRequest) GetBreakdown() bool {
 		return x.Breakdown
 	}
 	return false
+}
+
+func (x *GetUsageRequest) GetBreakdownBy() string {
+	if x != nil {
+		return x.BreakdownBy
+	}
+	return ""
 }
 
 // GetUsageResponse is one page of periods.
@@ -2314,7 +2323,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
 	"DailyUsage\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\x03R\x04used\"\xd4\x02\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\"\xf7\x02\n" +
 	"\x0fGetUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12H\n" +
 	"\n" +
@@ -2326,7 +2335,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05daily\x18\a \x01(\bR\x05daily\x12\x1c\n" +
-	"\tbreakdown\x18\b \x01(\bR\tbreakdown\x1a=\n" +
+	"\tbreakdown\x18\b \x01(\bR\tbreakdown\x12!\n" +
+	"\fbreakdown_by\x18\t \x01(\tR\vbreakdownBy\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +

@@ -23,13 +23,14 @@ type Kind int
 
 // The kinds, by where their hashes are printed.
 const (
-	Logged   Kind = iota // denied or explained
+	Logged   Kind = iota // denied
 	Reported             // quotas
 	Other
+	Explained // by a look, which a person may have typed
 )
 
 // Limits is safe for concurrent use. The zero value is empty, and nil remembers nothing.
-type Limits [Other + 1]generations
+type Limits [Explained + 1]generations
 
 // generations forgets the older half when the newer one is full.
 type generations struct {
@@ -72,10 +73,15 @@ func (m *Limits) See(kind Kind, l *quota.Limit, attributes map[string]string) {
 }
 
 // All yields the limits.
-func (m *Limits) All() iter.Seq[Limit] {
+func (m *Limits) All() iter.Seq[Limit] { return m.upTo(Explained) }
+
+// Checked yields those that were not only looked at.
+func (m *Limits) Checked() iter.Seq[Limit] { return m.upTo(Other) }
+
+func (m *Limits) upTo(last Kind) iter.Seq[Limit] {
 	return func(yield func(Limit) bool) {
-		for i := 0; m != nil && i < len(m); i++ {
-			g := &m[i]
+		for kind := Logged; m != nil && kind <= last; kind++ {
+			g := &m[kind]
 			g.mu.RLock()
 			limits := g.limits.Values()
 			g.mu.RUnlock()

@@ -25,7 +25,8 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 	out.LeaseMs = lease
 	out.Warnings = s.unknownUnits(m.GetCosts())
 	if m.GetLook() {
-		out.Warnings = slices.Concat(out.Warnings, s.unlistedCustomer(m.GetAttributes()), s.otherStoredKeys(m), s.uncheckedPolicies(s.attributesOf(m)))
+		out.Warnings = slices.Concat(out.Warnings, s.unlistedCustomer(m.GetAttributes()), s.otherStoredKeys(m),
+			s.hashedStoredKey(m, a.Verdicts), s.uncheckedPolicies(s.attributesOf(m)))
 	}
 	if m.GetMaxWaitMs() > 0 {
 		out.WaitMs, out.Warnings = wire.CeilMillis(a.Wait), append(out.Warnings, bucketsWithoutLine(a.Verdicts)...)

@@ -3,12 +3,14 @@ package api
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/regional"
 )
 
 // storedKeys returns the keys that can stand in for the apiKey of a look with use_stored_key, oldest first.
@@ -41,4 +43,13 @@ func (s Limiter) otherStoredKeys(m *weirv1.CheckRequest) []string {
 		return []string{fmt.Sprintf("this is for the newest of the customer's %d API keys; give apiKey to see another", n)}
 	}
 	return nil
+}
+
+// hashedStoredKey warns that a limit by API key was looked at only in the form that gateways send.
+func (s Limiter) hashedStoredKey(m *weirv1.CheckRequest, verdicts []regional.Verdict) []string {
+	countsByKey := func(v regional.Verdict) bool { return slices.Contains(v.Policy.Key, directory.KeyAttribute) }
+	if len(s.storedKeys(m)) == 0 || !slices.ContainsFunc(verdicts, countsByKey) {
+		return nil
+	}
+	return []string{"this is for the API key as gateways send it, hashed; if your checks send it unhashed, give apiKey=KEY to see their balance"}
 }

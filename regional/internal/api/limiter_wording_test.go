@@ -133,6 +133,7 @@ func TestALookCanUseTheStoredKey(t *testing.T) {
 	assert.True(t, res.GetAllowed())
 	assert.EqualValues(t, 4, res.GetDecisions()[0].GetRemaining())
 	assert.Contains(t, res.GetWarnings()[0], "newest of the customer's 2 API keys")
+	assert.Contains(t, res.GetWarnings()[1], "if your checks send it unhashed")
 
 	look.Attributes["apiKey"] = ""
 	res, err = s.Check(t.Context(), look)
