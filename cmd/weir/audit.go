@@ -18,6 +18,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/decimal"
 	"github.com/weirhq/weir/internal/base/paging"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
@@ -71,7 +72,7 @@ func (c *cli) audit() *cobra.Command {
 		fmt.Fprintf(c.err, "There are older entries; continue with --before %d\n", r.GetBefore())
 		return nil
 	})
-	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id, a customer's id or name, a token name or a block's attribute. The VALUEs are one customer's key."
+	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id, a customer's id or name, NAME=VALUE, a digest, a token name or a block's attribute. The VALUEs are one customer's key.\n\nNAME=VALUE finds the value under any attribute's name."
 	cmd.Example = "  weir audit --since 7d --kind override,reset\n  weir audit api-free ak_1"
 	cmd.Flags().StringSliceVar(&r.Kinds, "kind", nil, "only these kinds: "+strings.Join(policystore.AuditKinds(), ", "))
 	key.register(cmd)
@@ -140,7 +141,7 @@ func flowYAML(value *structpb.Value) string {
 		}
 		return strconv.Quote(v.StringValue)
 	case *structpb.Value_NumberValue:
-		return strconv.FormatFloat(v.NumberValue, 'f', -1, 64)
+		return decimal.Readable(v.NumberValue)
 	case *structpb.Value_BoolValue:
 		return strconv.FormatBool(v.BoolValue)
 	}

@@ -70,6 +70,11 @@ func (c *cli) overrideSet() *cobra.Command {
 		}
 		return c.print(set, []string{text})
 	})
+	cmd.Long = cmd.Short + `.
+
+A quota's limit counts for the whole period, so a higher one erases overage that has accrued.
+If checks pass under one limit, and then a limit below the usage applies, as when a raise
+expires within the period, the bill is marked for review. A grant marks no bill.`
 	cmd.Example = `  WEIR_API_KEY=sk_live_123 weir override set api-free --numbers limit=1000/min,burst=200 --expires 1d --fill
   weir override set business customer=acme --numbers limit=5000000 --expires period-end`
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")

@@ -18,6 +18,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -35,6 +37,7 @@ func (c *cli) usageShow() *cobra.Command {
 	key := &customerKey{}
 	var cmd *cobra.Command
 	cmd = c.ask("show [METER] CUSTOMER", "Show one customer's usage by period and region", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		r.Breakdown = r.GetBreakdown() || r.GetBreakdownBy() != ""
 		q, err := c.quotasOf(ctx, key, args, func(first string) *weirv1.ResolveNameRequest {
 			return &weirv1.ResolveNameRequest{Meter: first, Partial: true}
 		})
@@ -60,6 +63,9 @@ func (c *cli) usageShow() *cobra.Command {
 		if r.GetBreakdown() {
 			c.noteMissingBreakdown(page.GetEntries())
 		}
+		if _, isHash := keyhash.ParseHex(r.GetAttributes()[directory.KeyAttribute]); isHash && len(page.GetEntries()) == 0 {
+			fmt.Fprintln(c.err, "note: no usage is stored for the key's hash; if checks send the key unhashed, give apiKey=KEY")
+		}
 		return c.printUsagePage(page, page.GetNextPageToken(), usageRows(r, page.GetEntries()))
 	})
 	cmd.Long = `Show one customer's usage by period and region.
@@ -68,12 +74,13 @@ CUSTOMER is an id, NAME=VALUE for each part of the meter's key, or --api-key.
 Without METER, it shows all meters that apply to a customer of the directory, or that they have used.
 
 ` + breakdownHelp
-	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme\n  weir usage show acme --breakdown"
+	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme\n  weir usage show acme --breakdown\n  weir usage show acme --by apiKey"
 	key.register(cmd)
 	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
 	cmd.Flags().StringVar(&r.Period, "period", "", "show only this period, for example month:2026-12")
 	cmd.Flags().BoolVar(&r.Daily, "daily", false, "split each period's usage by day")
 	cmd.Flags().BoolVar(&r.Breakdown, "breakdown", false, "split the usage by the attributes in the quota's breakdown, such as the route")
+	cmd.Flags().StringVar(&r.BreakdownBy, "by", "", "sum the breakdown by one of its attributes, such as apiKey")
 	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
 	return cmd
 }
@@ -88,7 +95,9 @@ func (c *call) getUsage(ctx context.Context, key *customerKey, r *weirv1.GetUsag
 		}
 		r.Attributes = name.GetAttributes()
 	}
-	return c.usageClient().GetUsage(ctx, r)
+
+	page, err := c.usageClient().GetUsage(ctx, r)
+	return page, cmp.Or(err, checkSums(page, r.GetBreakdownBy()))
 }
 
 // showMeters prints the first page of each of a customer's meters whose key the arguments determine.
@@ -205,7 +214,7 @@ With --daily, a row has meter, customer, period, day, unit, used and final:
 
 ` + breakdownHelp + `
 A row has kind (values, other or remainder) and used. JSON has its values, and CSV a column
-such as by.route for each attribute that the quotas have now.`
+such as by.route for each attribute that the quotas have, or had in the last 90 days.`
 
 // usageExport does not use ask, whose timeout would cut off a large export.
 func (c *cli) usageExport() *cobra.Command {

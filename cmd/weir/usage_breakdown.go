@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -71,4 +72,14 @@ func (c *call) noteMissingBreakdown(entries []*weirv1.UsageEntry) {
 	if len(entries) > 0 && !slices.ContainsFunc(entries, isSplit) {
 		fmt.Fprintln(c.err, "note: no breakdown of this usage is stored. It starts within a minute of a check whose quota has one, such as breakdown: [route, apiKey]")
 	}
+}
+
+// checkSums refuses the combinations with which a coordinator of 0.13.0 answers a request for sums.
+func checkSums(page *weirv1.GetUsageResponse, by string) error {
+	for _, e := range page.GetEntries() {
+		if names := e.GetBreakdownAttributes(); by != "" && len(names) > 0 && !slices.Equal(names, []string{by}) {
+			return errors.New("--by: the coordinator is too old for it; upgrade the coordinator, or use --breakdown")
+		}
+	}
+	return nil
 }

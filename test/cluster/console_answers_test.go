@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"html"
 	"net/http"
 	"net/url"
@@ -86,6 +87,7 @@ func TestConsoleAnswersAboutCustomers(t *testing.T) {
 	d := openBillingDesk(t)
 	d.judgeEachKey(t)
 	d.nameARevokedKey(t)
+	d.topUpAnUnhashedKey(t)
 	d.spendCredits(t)
 	d.waiveUsage(t)
 	d.pasteAHeader(t)
@@ -136,14 +138,58 @@ func (d *billingDesk) nameARevokedKey(t *testing.T) {
 
 	found := regexp.MustCompile(`id="block" href="/console/(.*?)"`).FindStringSubmatch(d.manager.post(http.StatusOK, "customer", url.Values{"key": {"newer-key"}}))
 	require.NotNil(t, found)
-	assert.Regexp(t, `(?s)value="apiKey=`+name+`".*value="ever" selected`, d.manager.get(html.UnescapeString(found[1])))
-	d.manager.post(http.StatusOK, "blocks", url.Values{"target": {"apiKey=" + name}, "for": {"ever"}})
+	assert.Regexp(t, `(?s)value="apiKey=`+name+`"`, d.manager.get(html.UnescapeString(found[1])))
+	assert.Contains(t, d.manager.post(http.StatusOK, "blocks", url.Values{"target": {"apiKey=" + name}, "for": {""}}), "When it is removed")
 	await(t, func(c *assert.CollectT) { assert.False(c, d.admits(t, 0, withKey("newer-key"), 1)) })
 	assert.Contains(t, d.manager.post(http.StatusOK, "blocks", url.Values{"target": {"apiKey=" + name}, "for": {"1h"}}), "to shorten it, unblock first")
 }
 
+// topUpAnUnhashedKey spends a key as it is, for customers of the directory and for a stranger.
+func (d *billingDesk) topUpAnUnhashedKey(t *testing.T) {
+	for key, open := range map[string]func() string{
+		"solo-key":  func() string { return d.manager.get("customer?a.customer=solo") },
+		"other-key": func() string { return d.manager.get("customer?a.customer=pair") },
+		"ak_1": func() string {
+			return d.manager.post(http.StatusOK, "customer", url.Values{"key": {"ak_1"}, "a.plan": {"keyed"}})
+		},
+	} {
+		d.subscribe(t, "solo", "keyed", "by-key", "solo-key")
+		d.subscribe(t, "pair", "keyed", "by-key", "idle-key", "other-key")
+		open() // a look is no check
+		request := map[string]string{"apiKey": key, "plan": "keyed"}
+		require.True(t, d.admits(t, 0, request, 5))
+
+		page := open()
+		assert.Contains(t, page, "Limited by by-key", key)
+		assert.NotContains(t, page, key)
+		assert.NotContains(t, page, "Some checks send", key)
+		_, address := formOn(t, page, "grant")
+		d.manager.post(http.StatusOK, address, url.Values{"target": {"by-key"}, "grant": {"for-" + key}, "amount": {"3"}})
+		assert.True(t, d.admits(t, 0, request, 3), key)
+	}
+
+	// Behind a gateway, even a denied check allows a top-up of the hash.
+	d.awaitText(t, "customer?a.customer=pair", `"Used">8<`)
+	grant := &weirv1.GrantRequest{Id: "for-hash", Policy: "by-key", Attributes: withKey("other-key"), Amount: 1}
+	usage := weirv1connect.NewUsageServiceClient(d.as(t, "manager"), d.coordinator)
+	_, err := usage.Grant(t.Context(), grant)
+	require.ErrorContains(t, err, "nothing was granted")
+	require.False(t, d.admits(t, 0, withKey("other-key"), 6))
+	_, err = usage.Grant(t.Context(), grant)
+	require.NoError(t, err)
+	assert.True(t, d.admits(t, 0, withKey("other-key"), 6))
+
+	require.True(t, d.admits(t, 0, withKey("solo-key"), 1))
+	page := d.awaitText(t, "customer?a.customer=solo", "Some checks send this API key unhashed.*<b>4</b> of 5")
+	other := regexp.MustCompile(`id="other-form" href="/console/(.*?)"`).FindStringSubmatch(page)
+	require.NotNil(t, other)
+	d.awaitText(t, html.UnescapeString(other[1]), "Limited by by-key.*Some checks send this API key hashed")
+}
+
 func (d *billingDesk) spendCredits(t *testing.T) {
 	page := d.subscribe(t, "thrifty", "prepaid", "prepaid")
+	empty := d.awaitText(t, page, `id="limit-credits".*>Empty<.*Nothing is left here.*id="limit-prepaid".*>Admits<`)
+	assert.NotContains(t, empty, "</b> of 0")
 	require.True(t, d.admits(t, 0, map[string]string{"customer": "thrifty"}, 5))
 
 	shown := d.awaitText(t, page, `id="limit-credits".*These credits do not renew.*A manager can top up.*id="limit-prepaid".*Requests pass again on 1 `)
@@ -210,6 +256,7 @@ func TestConsoleBillsAndKeysInChromium(t *testing.T) {
 	b.open("customers")
 	b.signIn(http.StatusOK, d.tokens["admin"])
 	d.topUpAfterADowngrade(t, b)
+	d.watchAChangeOfPlan(t, b)
 	d.blockALeakedKey(t, b)
 
 	d.subscribe(t, strings.Repeat("a-long-id-", 12), "prepaid", "prepaid")
@@ -265,12 +312,43 @@ func (d *billingDesk) topUpAfterADowngrade(t *testing.T, b *browser) {
 	assert.Equal(t, 1, b.count("[name=topUp] option"))
 }
 
+func (d *billingDesk) watchAChangeOfPlan(t *testing.T, b *browser) {
+	request := map[string]string{"customer": "mover"}
+	page := d.subscribe(t, "mover", "large", "large")
+	require.True(t, d.admits(t, 0, request, 1500))
+	b.open(page)
+	b.click("[data-form=grant] summary")
+
+	d.subscribe(t, "mover", "small", "small")
+	b.await("#limit-small", "by at least 501")
+	assert.Equal(t, 1, b.count("[data-policy]"))
+
+	b.click("[data-form=grant] summary")
+	b.fill("[name=amount]", "77")
+	d.manager.post(http.StatusOK, "customer/grant?a.customer=mover", url.Values{"target": {"small"}, "grant": {"elsewhere"}, "amount": {"100"}})
+	b.await("[data-form=grant]", "a top-up of at least 401")
+	assert.Equal(t, "77", b.text("[name=amount]"))
+
+	b.open(page)
+	b.click("[data-form=override] summary")
+	b.inspect("customer-override-effects")
+}
+
 func (d *billingDesk) blockALeakedKey(t *testing.T, b *browser) {
 	page := d.subscribe(t, "leaky", "keyed", "by-key", "leaked-key", "safe-key")
 	require.True(t, d.admits(t, 0, withKey("safe-key"), 5))
 	b.open(page)
-	assert.Equal(t, "\n1h", b.text("[data-form=block] select"), "without a key, Block is for the customer")
 	b.inspect("customer-keys")
+
+	for key, end := range map[int]string{0: "until \\d", 2: "until it is removed"} {
+		b.open(page)
+		b.click("[data-form=block] summary")
+		inTab(b, chromedp.Evaluate[int](fmt.Sprintf(`document.querySelector("[data-form=block] [name=key]").selectedIndex = %d`, key)))
+		b.follow("[data-form=block] button")
+		assert.Regexp(t, end, b.text("[data-block]"))
+		b.click("[data-form=unblock] summary")
+		b.follow("[data-form=unblock] button")
+	}
 
 	b.open("customer")
 	b.fill("[name=key]", "leaked-key")

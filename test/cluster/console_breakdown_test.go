@@ -70,7 +70,7 @@ func TestConsoleShowsABreakdown(t *testing.T) {
 	use("POST /v1/threads/4711/runs", "live", "small", 52_300)
 	use("POST /v1/threads/4712/runs", "live", "small", 18_931)
 	use("GET /v1/files/7/content", "live", "", 9_216)
-	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)\{id\}/runs\s+`+keyhash.Digest("live")+`\s+small\s+71,231.*9,216`)
+	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)\{id\}/runs\s+71,231.*9,216.*`+keyhash.Digest("live")+`\s+1,033,022.*small\s+411,351`)
 	b.inspect("customer-breakdown")
 
 	b.follow("[data-breakdown] a")
@@ -86,7 +86,7 @@ func TestConsoleShowsABreakdown(t *testing.T) {
 	for i := range 5 {
 		use("GET /", "live", fmt.Sprint("invented-", i), 10)
 	}
-	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)GET /\{id\}.*=1\+1<img .*Other\s*Smaller combinations\s+40`)
+	awaitPage("customer?a.customer=acorn", "[data-breakdown]", `(?s)GET /\{id\}.*=1\+1<img .*Other\s*Smaller ones\s+50`)
 	b.follow("[data-breakdown] a")
 	b.follow("#days a")
 	assert.Contains(t, b.text("#breakdown"), "=1+1"+markup)

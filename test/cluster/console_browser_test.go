@@ -52,6 +52,7 @@ func openBrowser(t *testing.T, server string, transport http.RoundTripper) *brow
 	ctx, cancel = chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program), chromedp.DisableGPU, chromedp.WSURLReadTimeout(2*time.Minute),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND"),
+		chromedp.Flag("disable-back-forward-cache", true), // a page from there has no response to wait for
 		chromedp.Flag("font-render-hinting", "none"), chromedp.WindowSize(1280, 900))...)
 	t.Cleanup(cancel)
 	b := &browser{t: t, server: server, transport: transport, documents: map[network.RequestID]bool{}}

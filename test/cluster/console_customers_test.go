@@ -255,7 +255,7 @@ func (d *supportDesk) signUp(t *testing.T) {
 	assert.Contains(t, d.editor.get("customer"+byKey), "a new key will not have it")
 	d.editor.post(http.StatusOK, "customer/override"+byKey, url.Values{"target": {"per-key"}, "unlimited": {"on"}, "expires": {"never"}})
 	assert.Regexp(t, "(?s)do not get its override.*Customer <bdi>bo<", act(http.StatusOK, "revoke-key", url.Values{"key": {"sha256:" + headers.HashAPIKey(first)}, "after": {"0s"}}))
-	d.awaitText(t, d.search(t, "customers", first), "No customer matches")
+	d.awaitText(t, d.search(t, "customers", first), "was revoked or has expired")
 	d.awaitText(t, d.search(t, "customers", second), "Customer <bdi>bo<")
 }
 

@@ -31,6 +31,7 @@ func TestConsoleLosesAndDoublesNoWork(t *testing.T) {
 	b.watchABlock()
 	b.returnToADraft()
 	b.pressEnterTwice()
+	b.burstWithoutARegion()
 	b.watchAPolicyChange()
 	b.burstAgainstATighterPolicy()
 }
@@ -144,6 +145,23 @@ func (b *browser) watchAPolicyChange() {
 	b.await("[data-region=ap-south] summary", "Resume")
 	assert.Equal(b.t, "half a sen", b.text("[data-region=us-east] [open] [name=message]"), "a live update leaves an open form alone")
 	b.inspect("regions-draining")
+}
+
+func (b *browser) burstWithoutARegion() {
+	b.open("")
+	b.click("[value='stop-node eu-west']")
+	b.await("#faults", "Start region")
+	await(b.t, func(c *assert.CollectT) {
+		b.click("[value=burst]")
+		assert.Regexp(c, `\d+ of the admitted were overdrafts. eu-west did not answer`, b.text("#burst"))
+	})
+	b.click("#requests summary")
+	assert.Contains(b.t, b.text("#requests"), "plan=pro, customer")
+	b.inspect("overview-overdrafts")
+
+	b.open("")
+	b.click("[value='start-node eu-west']")
+	b.await("#stats", "3 of 3 up")
 }
 
 func (b *browser) burstAgainstATighterPolicy() {

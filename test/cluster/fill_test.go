@@ -58,7 +58,7 @@ policies:
 	assert.Contains(t, strings.Join(apply("10").GetWarnings(), "\n"), "rate: this cuts the limit to a tenth or less")
 	expect(4, 10, 50, 90)
 	spendTwo()
-	editor.post(http.StatusOK, "rollback?number=3", url.Values{"base": {"4"}, "fill": {"on"}})
+	editor.post(http.StatusOK, "rollback?number=3", url.Values{"message": {"a typo"}, "base": {"4"}, "fill": {"on"}})
 	expect(5, 10000, 48, 88)
 
 	spendTwo()

@@ -55,6 +55,9 @@ func TestABreakdownAddsUpAfterANodeIsKilled(t *testing.T) {
 	reported := []string{row("40", "POST /exports"), row("10", "GET /orders/{id}")}
 	awaitRows(reported...)
 
+	c.awaitOutput("usage show acme --by apiKey", "PERIOD +USED +APIKEY\nlifetime +50 +"+name+"\n$")
+	require.ErrorContains(t, harness.Run(c.Command(t.Context(), "usage", "show", "acme", "--by", "apikey"), io.Discard), "use one of apiKey, route")
+
 	// Without a coordinator, the node dies with its sums. Redis keeps the usage.
 	c.coordinator.Stop()
 	use("GET /lost", 7)

@@ -93,7 +93,7 @@ func (c *Config) serve(ctx context.Context) error {
 	gossip := func(i int) string { return net.JoinHostPort(loopback, strconv.Itoa(c.Port+i+4)) }
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: burstClients}}
 	defer client.CloseIdleConnections()
-	sim := &playground{startNode: c.nodeStarter(ctx, group), state: coordinatorkit.PlaygroundState{Routes: devRoutes, Route: routeOff, Policy: devPolicy}}
+	sim := &playground{startNode: c.nodeStarter(ctx, group), state: coordinatorkit.PlaygroundState{Routes: devRoutes, Route: routeOff, Policy: devPolicy, Requests: devRequests}}
 	if c.Traffic {
 		sim.state.Route = routeRotate
 	}

@@ -39,6 +39,12 @@ const (
 // The simulated customers have ids that no guide adds to the directory, where the traffic would spend their quotas.
 var trialCustomers = []string{"vandelay", "cyberdyne", "oscorp", "soylent", "tyrell", "wonka"}
 
+// devRequests describes what sendTick sends.
+var devRequests = []string{
+	"plan=pro, customer", "plan=pro, customer, route=GET /search", "plan=trial, customer", "plan=batch, customer", "plan=free, apiKey",
+	"apiKey, of the example customers",
+}
+
 // rotation is the route of rotating traffic. Each stage lists the regions that its ticks call in
 // turn.
 var rotation = [][]int{
@@ -127,6 +133,11 @@ func (p *playground) SendBurst(ctx context.Context) error {
 	start := time.Now()
 	attributes := map[string]string{"plan": "pro", "customer": "burst-" + start.UTC().Format("15:04:05.000")}
 	burst := &coordinatorkit.Burst{DeniedBy: map[string]int64{}}
+	for _, region := range p.State().Regions {
+		if !region.Node || !region.Redis {
+			burst.Stopped = append(burst.Stopped, region.Name)
+		}
+	}
 	var counting sync.Mutex
 
 	var clients sync.WaitGroup
@@ -154,8 +165,10 @@ func countAnswer(burst *coordinatorkit.Burst, a *weirv1.CheckResponse, err error
 		burst.Failed++
 	case a.GetAllowed():
 		burst.Admitted++
-		if slices.ContainsFunc(a.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == quota.ByFailure }) {
+		if decidedBy(a, quota.ByFailure) {
 			burst.Fallbacks++
+		} else if decidedBy(a, quota.ByOverdraft) {
+			burst.Overdrafts++
 		}
 	default:
 		for _, d := range a.GetDecisions() {
@@ -164,4 +177,9 @@ func countAnswer(burst *coordinatorkit.Burst, a *weirv1.CheckResponse, err error
 			}
 		}
 	}
+}
+
+// decidedBy reports whether an enforced policy's decision has a source.
+func decidedBy(a *weirv1.CheckResponse, source string) bool {
+	return slices.ContainsFunc(a.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == source && !d.GetShadow() })
 }

@@ -2,6 +2,8 @@ package console
 
 import "regexp"
 
+const billsPage = "Bills to review"
+
 // buttons lists the commands in the API's messages for which the console has a page. The narrower of two patterns comes first.
 var buttons = []struct {
 	command *regexp.Regexp
@@ -28,6 +30,14 @@ var buttons = []struct {
 	{regexp.MustCompile(`\(--api-key KEY behind a gateway\)`), "or the API key"},
 	{regexp.MustCompile(`or --api-key KEY`), "enter an API key in its own field, or search under Customers"},
 	{regexp.MustCompile(`(includes? too much); .*weir usage include.*`), "$1; see the bills to review"},
+
+	{regexp.MustCompile(`run:\s+weir usage include .* --keep`), `choose "Keep" under ` + billsPage + "."},
+	{regexp.MustCompile(`run:\s+weir usage include .* --planned`), `choose "Bill by the plan" under ` + billsPage + "."},
+	{regexp.MustCompile(`run:\s+weir usage include .* --amount (\d+)`), `follow "Change" beside that period on the customer's page, and include $1.`},
+	{regexp.MustCompile(`run:\s+weir usage (include|export) .*`), "open " + billsPage + "."},
+	{regexp.MustCompile(`:\s+weir customer set CUSTOMER plan=NEW_PLAN --at period-end .*`), `: use "Change plan" on their page, from period-end.`},
+	{regexp.MustCompile(`use weir grant`), `use "Top up"`},
+	{regexp.MustCompile(`see weir usage (show|top)`), "the customers' pages have the usage"},
 }
 
 // advice names the console's own way in place of a command.

@@ -39,6 +39,10 @@ func TestAdviceReplacesTheCommandsOfMessages(t *testing.T) {
 
 		{"bill/reading.go", "include too much; see weir usage include --dry-run", "", "include too much; see the bills to review"},
 		{"bill/advice.go", "includes too much; to invoice ", "5, run weir usage include calls, or add --keep", "includes too much; see the bills to review"},
+		{"bill/advice.go", ", run:\n  ", "weir usage include calls --period month:2027-01 --amount 5", `, follow "Change" beside that period on the customer's page, and include 5.`},
+		{"bill/advice.go", ", run:\n  ", "weir usage include calls --period month:2027-01", ", open Bills to review."},
+		{"../../policystore/overrides.go", "instead, use weir grant", "", `instead, use "Top up"`},
+		{"policies/bills.go", "; see weir usage show", "", "; the customers' pages have the usage"},
 	} {
 		source, err := os.ReadFile("../" + c.file)
 		require.NoError(t, err)

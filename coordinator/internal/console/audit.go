@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/coordinator/internal/handlers"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	decimals "github.com/weirhq/weir/internal/base/decimal"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -56,7 +57,7 @@ func (pg *auditPage) show(ctx context.Context, w http.ResponseWriter, r *request
 			Kinds: strings.Fields(v.Kind), Actor: v.Actor, Subject: v.Subject, Before: v.Before, Limit: pageSize,
 		})
 		for _, e := range a.GetEntries() {
-			who, err := pg.auditedCustomer(policies, e)
+			who, err := pg.auditedCustomer(ctx, policies, e)
 			if err != nil {
 				return err
 			}
@@ -74,7 +75,7 @@ func (pg *auditPage) show(ctx context.Context, w http.ResponseWriter, r *request
 	return nil
 }
 
-func (pg *auditPage) auditedCustomer(policies *catalogue, e *weirv1.AuditEntry) (*customerLink, error) {
+func (pg *auditPage) auditedCustomer(ctx context.Context, policies *catalogue, e *weirv1.AuditEntry) (*customerLink, error) {
 	if len(e.GetKey()) == 0 {
 		return nil, nil
 	}
@@ -82,12 +83,13 @@ func (pg *auditPage) auditedCustomer(policies *catalogue, e *weirv1.AuditEntry) 
 		return newCustomerLink(&quota.Policy{Key: []string{e.GetSubject()}}, e.GetKey(), ""), nil
 	}
 	if p := policies.Policy(e.GetSubject()); p != nil && p.Algorithm == quota.Quota {
-		return pg.linker.linkAccount(policies, p.ID, p.MeterName(), e.GetKey())
+		return pg.linker.linkAccount(ctx, policies, p.ID, p.MeterName(), e.GetKey())
 	}
 	if hashed(e.GetKey()) {
-		return newCustomerLink(policies.Policy(e.GetSubject()), e.GetKey(), ""), nil
+		meaning := policies.keys.Meaning(ctx, e.GetSubject(), len(e.GetKey()))
+		return newCustomerLink(&quota.Policy{Key: meaning.Attributes}, e.GetKey(), ""), nil
 	}
-	return pg.linker.linkKey(policies, e.GetSubject(), e.GetKey())
+	return pg.linker.linkKey(ctx, policies, e.GetSubject(), e.GetKey())
 }
 
 func fieldChanges(before, after *structpb.Struct) (changes []fieldChange) {
@@ -110,6 +112,8 @@ func flatten(object *structpb.Struct) map[string]string {
 			for path, text := range flatten(nested) {
 				fields[strings.TrimPrefix(name+"."+path, "numbers.")] = text
 			}
+		} else if n := value.GetNumberValue(); decimals.IsLong(n) {
+			fields[name] = decimals.Short(n)
 		} else if t, err := time.Parse(time.RFC3339, value.GetStringValue()); err == nil {
 			fields[name] = when(t)
 		} else if text, err := json.Marshal(value); err == nil {

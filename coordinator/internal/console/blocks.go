@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -41,7 +42,7 @@ type blockRow struct {
 
 // blockTimes lists the choices for the length of a block.
 func blockTimes() []choice {
-	return []choice{{"1 hour", "1h"}, {"1 day", "1d"}, {"1 week", "1w"}, {"30 days", "30d"}, {"Until unblocked", "ever"}}
+	return []choice{{"Default", ""}, {"1 hour", "1h"}, {"1 day", "1d"}, {"1 week", "1w"}, {"30 days", "30d"}, {"Until unblocked", "ever"}}
 }
 
 // blockLink opens the form for a subject. It is empty if no attribute names the subject.
@@ -84,9 +85,6 @@ type blocksPage struct {
 
 func (pg *blocksPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
 	v := blocksView{Inputs: url.Values{"target": {r.Form.Get("target")}}}
-	if strings.HasPrefix(r.Form.Get("target"), directory.KeyAttribute+"=") { // a key that has leaked stays leaked
-		v.Inputs.Set("for", "ever")
-	}
 	if targets := r.Form["target"]; len(targets) > 1 {
 		v.Targets = targets
 	}
@@ -160,7 +158,12 @@ type blocker struct {
 
 // set blocks for the time that the form gives.
 func (b *blocker) set(ctx context.Context, r *request, block *weirv1.SetBlockRequest) (warnings []string, err error) {
-	if text := r.PostForm.Get("for"); text != "ever" {
+	usual := "1h"
+	if block.GetAttribute() == directory.KeyAttribute { // a key that has leaked stays leaked
+		usual = "ever"
+	}
+
+	if text := cmp.Or(r.PostForm.Get("for"), usual); text != "ever" {
 		d, err := quota.ParseDuration(text)
 		if err != nil {
 			return nil, invalid("for: choose how long the block lasts")

@@ -31,7 +31,9 @@ type card struct {
 	Own bool
 	// Lacks names a key attribute that was not given.
 	Lacks string
-	// Decision is nil for an unlimited key, and when no node answered.
+	// Unseen says that checks use the balance of an API key's unhashed form, which is not known.
+	Unseen bool
+	// Decision is nil for an unlimited or unseen key, and when no node answered.
 	Decision *weirv1.Decision
 	// Recent is set when the key is among the denied hot spots.
 	Recent   *weirv1.HotSpot
@@ -43,8 +45,8 @@ type card struct {
 	TopUps []usage.Grant
 	// Days is nil without usage in the chart's range.
 	Days *barChart
-	// Breakdown is that of the latest period, or nil.
-	Breakdown *breakdownView
+	// Breakdown is that of the latest period with usage, or nil.
+	Breakdown *breakdownSummary
 	// Afterwards has the numbers that apply once the override has expired.
 	Afterwards *quota.Policy
 	// NextCalendar says when a new billing day, time zone or period starts, if one is scheduled.
@@ -79,6 +81,12 @@ func (k *card) PerRegion() bool {
 func (k *card) Measured() bool {
 	d := k.Decision
 	return d != nil && !d.GetUnlimited() && !slices.Contains([]string{quota.ByFailure, quota.ByDeadline, quota.ByMissingKey}, d.GetSource())
+}
+
+// Spare reports whether a quota has nothing left, and denies nothing only because the one that overflows to it has room.
+func (k *card) Spare() bool {
+	hard := k.IsQuota() && !k.Policy.Soft && !k.Policy.Shadow
+	return hard && k.Measured() && k.Decision.GetAllowed() && k.Decision.GetRemaining() <= 0 && k.Decision.GetOverflow() == ""
 }
 
 // Size is the limit, including this period's top-ups.

@@ -44,6 +44,10 @@ func (n *steadyNode) GetActivity(_ context.Context, r *weirv1.GetActivityRequest
 	return &weirv1.GetActivityResponse{Started: timestamppb.New(n.started), Total: &weirv1.CheckCounts{Checks: ms / 10, Denied: ms / 100}}, nil
 }
 
+func (*steadyNode) LookUp(context.Context, *weirv1.LookUpRequest) (*weirv1.CheckResponse, error) {
+	return &weirv1.CheckResponse{Allowed: new(true)}, nil
+}
+
 func (n *steadyNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -45,6 +45,7 @@ type customerView struct {
 	Blocks []namedBlock
 	// MissingDirectory says why the profile and the blocks are unknown.
 	MissingDirectory string
+	OtherUsage       []otherAccount
 	// Minutes is nil for a customer of the directory, unless one of their days is open.
 	Minutes *minutesView
 	// BlockLink offers to block a stranger by the attributes that their limits count.
@@ -69,6 +70,22 @@ func (v customerView) Enforced() bool {
 
 // Metered reports whether the page has a quota, and so usage by day.
 func (v customerView) Metered() bool { return slices.ContainsFunc(v.Cards, (*card).IsQuota) }
+
+// Billed returns a card for each meter whose running period a change of plan would bill anew.
+func (v customerView) Billed() (cards []*card) {
+	for _, k := range v.Cards {
+		sameMeter := func(other *card) bool { return other.Policy.MeterName() == k.Policy.MeterName() }
+		if k.hasPeriods() && !k.Excluded && k.Counted() > 0 && !slices.ContainsFunc(cards, sameMeter) {
+			cards = append(cards, k)
+		}
+	}
+	return cards
+}
+
+// NamesBills reports whether the warnings send the user to the bills to review.
+func (v customerView) NamesBills() bool {
+	return slices.ContainsFunc(v.Warnings, func(warning string) bool { return strings.Contains(warning, billsPage) })
+}
 
 // customerPage shows one customer's limits, profile and denials. Its forms go to lookupPage, limitActions and profileActions.
 type customerPage struct {
@@ -139,8 +156,15 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 	return v, nil
 }
 
-// readDirectory adds the profile and the blocks.
+// readDirectory adds the other usage, the profile and the blocks.
 func (pg *customerPage) readDirectory(ctx context.Context, v *customerView, policies *catalogue, s *subject) (err error) {
+	if s.namesCustomer() {
+		v.OtherUsage, err = pg.readOtherUsage(ctx, s, v.Cards)
+		if err != nil {
+			return err
+		}
+	}
+
 	blocked := s.sent
 	if s.customer != nil {
 		v.Profile, err = pg.readProfile(ctx, policies, s, v.Keys)
@@ -217,7 +241,11 @@ func (pg *customerPage) completeCards(ctx context.Context, cards []*card, polici
 				k.Recent = spot
 			}
 		}
-		k.Missing = pg.database.try(ctx, func(ctx context.Context) error { return pg.readStored(ctx, k, attributes) })
+		stored := attributes
+		if k.Unseen { // usage has the digest of the unhashed key
+			stored = withAPIKey(attributes, s.sentHash().String())
+		}
+		k.Missing = pg.database.try(ctx, func(ctx context.Context) error { return pg.readStored(ctx, k, stored) })
 		k.Inputs = defaultInputs(k)
 	})
 }
@@ -295,6 +323,9 @@ func (pg *customerPage) conclude(ctx context.Context, w http.ResponseWriter, r *
 	}
 	if problem == nil {
 		v.Warnings = append([]string{notices[action]}, advised(r.warnings)...)
+		if v.Profile != nil { // the verdict has these
+			v.Warnings = slices.DeleteFunc(v.Warnings, func(warning string) bool { return slices.Contains(v.Profile.Warnings, warning) })
+		}
 	} else {
 		keepInputs(&v)
 	}

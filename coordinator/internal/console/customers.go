@@ -110,6 +110,9 @@ func (pg *customersPage) show(ctx context.Context, w http.ResponseWriter, r *req
 	if err != nil {
 		return err
 	}
+	if key := pg.lookupPage.endedKey(ctx, v.Search); key != "" {
+		return pg.lookupPage.redirectToCustomer(ctx, w, r, url.Values{attributePrefix + directory.KeyAttribute: {key}})
+	}
 	if naming.IsIdentifier(v.Search) {
 		return pg.lookupPage.redirectToCustomer(ctx, w, r, url.Values{"other": {v.Search}})
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/coordinator/internal/customers"
+	editing "github.com/weirhq/weir/coordinator/internal/policies"
 	subjects "github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -42,14 +43,15 @@ type catalogue struct {
 	// index finds the policies that match, also unlimited ones. Only their ids are meant to be read.
 	index   *quota.Index
 	secrets *customers.Secrets
+	keys    *editing.KeyNamer
 	// suggestions holds, by attribute, values that conditions name.
 	suggestions map[string][]string
 }
 
-func newCatalogue(set quota.Set) *catalogue {
+func newCatalogue(store *policystore.Store, set quota.Set) *catalogue {
 	c := &catalogue{
 		Set: set, Vocabulary: wire.NewVocabulary(set.Policies), index: subjects.IndexAll(set),
-		secrets: customers.SecretsOf(set), suggestions: map[string][]string{},
+		secrets: customers.SecretsOf(set), keys: editing.NewKeyNamer(store, set), suggestions: map[string][]string{},
 	}
 	for i := range set.Policies {
 		for name, patterns := range set.Policies[i].Conditions() {
@@ -74,7 +76,9 @@ func (d *database) refresh(ctx context.Context) {
 	defer d.mu.Unlock()
 	if d.err = err; err == nil && (d.derive == nil || revision.Number != d.revision.Number || !revision.Time.Equal(d.revision.Time)) {
 		d.revision = revision
-		d.derive = sync.OnceValue(func() *catalogue { return newCatalogue(quota.Set{Revision: revision.Number, Policies: policies}) })
+		d.derive = sync.OnceValue(func() *catalogue {
+			return newCatalogue(d.store, quota.Set{Revision: revision.Number, Policies: policies})
+		})
 	}
 }
 
@@ -121,7 +125,7 @@ func (d *database) catalogue(ctx context.Context) *catalogue {
 	derive := d.derive
 	d.mu.Unlock()
 	if derive == nil {
-		return newCatalogue(quota.Set{})
+		return newCatalogue(d.store, quota.Set{})
 	}
 	return derive()
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -177,7 +178,7 @@ func (pg *denialsPage) show(ctx context.Context, w http.ResponseWriter, r *reque
 	p := page{template: "denials", Title: "Denials", Section: "Hot spots"}
 	var err error
 	q.Since, q.Until, err = moment.Range(r.Form.Get("since"), r.Form.Get("until"), time.Now().UTC())
-	if err != nil {
+	if err := cmp.Or(err, q.Validate()); err != nil {
 		p.status, v.Problem = explain(invalid("%s", err))
 	} else {
 		p.live = true

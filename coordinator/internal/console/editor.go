@@ -21,12 +21,15 @@ import (
 // maxEdited bounds the policies in the editor and in a diff.
 const maxEdited = 200
 
+var errNoMessage = invalid("message: say why you are making this change")
+
+// newPolicy matches the traffic of the playground, and is tighter than the limit that it has there.
 const newPolicy = `policies:
   - id: my-policy
-    match: { plan: starter }  # the requests that it applies to
+    match: { plan: pro }      # the requests that it applies to
     key: [customer]           # each customer has their own limit
-    capacity: 100             # burst
-    refillPerMinute: 600      # sustained rate, in all regions together
+    capacity: 20              # burst
+    refillPerMinute: 120      # sustained rate, in all regions together
     onStoreFailure: local     # without Redis: local, open or closed
     shadow: true              # only reports; remove this line to enforce it
 `
@@ -129,7 +132,7 @@ func (pg *editorPage) submit(ctx context.Context, w http.ResponseWriter, r *requ
 	case r.PostForm.Get("apply") != e.Digest():
 		err = invalid("the text has changed since your review, so nothing was applied; check the new diff and apply again")
 	case strings.TrimSpace(e.Message) == "":
-		err = invalid("message: say why you are making this change")
+		err = errNoMessage
 	default:
 		var a *weirv1.ApplyResponse
 		a, err = pg.policyAPI.Apply(ctx, change)

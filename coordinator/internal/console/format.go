@@ -17,7 +17,7 @@ import (
 var functions = template.FuncMap{
 	"link": link, "count": count, "amount": amount, "percent": percent, "latency": latency, "when": when,
 	"sentence": sentence, "customer": customerName, "join": strings.Join, "abs": math.Abs, "fillable": policystore.CanFill,
-	"blockTimes": blockTimes, "why": why, "advice": advice,
+	"blockTimes": blockTimes, "why": why, "advice": advice, "breakdownLink": breakdownLink,
 	"allowance": allowance, "audience": audience, "behaviour": behaviour, "algorithm": algorithmName,
 }
 
@@ -75,6 +75,9 @@ func sentence(text string) string {
 		text = string(unicode.ToUpper(first)) + text[size:]
 	}
 	if lastLine := text[strings.LastIndex(text, "\n")+1:]; strings.HasPrefix(lastLine, "  ") { // a command
+		return text
+	}
+	if strings.HasSuffix(text, "?") {
 		return text
 	}
 	return strings.TrimSuffix(text, ".") + "."

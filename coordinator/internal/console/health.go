@@ -205,13 +205,7 @@ func (c *cluster) health() health {
 	h.Draining = slices.DeleteFunc(listed.Expected(), func(region string) bool { return listed[region] != quota.RegionDraining })
 	h.Findings = c.findings(h.Nodes)
 	h.Regions, h.Healthy, h.Degraded = h.RegionsUp+len(lost), len(affected[healthy]), len(lost) > 0
-	for _, region := range slices.Sorted(maps.Keys(lost)) {
-		warning := "Region " + region + " is down."
-		if h.ManyRegions() {
-			warning += " Its share of each limit moves to the regions that are up."
-		}
-		h.Warnings = append(h.Warnings, warning)
-	}
+	h.Warnings = lossWarnings(slices.Sorted(maps.Keys(lost)), h.RegionsUp)
 	for _, state := range slices.SortedFunc(maps.Keys(affected), func(a, b condition) int { return cmp.Compare(a.Tone+a.Label, b.Tone+b.Label) }) {
 		if state.warning != "" {
 			h.Warnings, h.Degraded = append(h.Warnings, fmt.Sprintf(state.warning, some(affected[state]))), h.Degraded || state.degraded
@@ -225,6 +219,22 @@ func (c *cluster) health() health {
 		h.Warnings = append(h.Warnings, "PostgreSQL does not answer. Nodes keep limiting with their last policies; usage and history are missing, and nothing can be changed here.")
 	}
 	return h
+}
+
+// lossWarnings says what becomes of the checks of regions that are down.
+func lossWarnings(lost []string, regionsUp int) (warnings []string) {
+	for _, region := range lost {
+		warning := "Region " + region + " is down."
+		if regionsUp > 0 {
+			warning += " Its share of each limit moves to the regions that are up."
+		}
+		warnings = append(warnings, warning)
+	}
+
+	if len(lost) > 0 && regionsUp == 0 {
+		warnings = append(warnings, "No region is up, so no check is answered. Each gateway and client admits or denies requests by its own setting for failures.")
+	}
+	return warnings
 }
 
 // trafficCondition is the condition of the healthy nodes of a region.
@@ -246,6 +256,17 @@ func uncheckedPolicies(nodes []nodeRow) (ids []string) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
+}
+
+// answering returns the URLs of the live nodes that answered their last poll, by name.
+func (c *cluster) answering() map[string]string {
+	urls := maps.Clone(c.fleet.View().URLs)
+	for name, n := range c.monitor.snapshot() {
+		if n.err != nil {
+			delete(urls, name)
+		}
+	}
+	return urls
 }
 
 // candidates returns the live nodes, healthiest first.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/weirhq/weir/coordinator/internal/handlers"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -127,6 +128,10 @@ func (pg *revisionPage) applyRollback(ctx context.Context, r *request, v revisio
 	if err != nil {
 		return nil, err
 	}
+	if strings.TrimSpace(v.Message) == "" {
+		return nil, errNoMessage
+	}
+
 	a, err := pg.policyAPI.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, Message: v.Message, ExpectedRevision: &base, Fill: v.Fill})
 	if errors.Is(err, quota.ErrConflict) {
 		return nil, fmt.Errorf("%w: another revision was applied in the meantime, so nothing was rolled back; check the new diff", quota.ErrConflict)

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,6 +42,9 @@ func (pg *customerPage) judgeKeys(ctx context.Context, policies *catalogue, s *s
 		if err != nil {
 			return nil, nil, err
 		}
+	}
+	if err := pg.subjectFinder.followChecks(ctx, policies, slices.Collect(maps.Values(subjects))...); err != nil {
+		return nil, nil, err
 	}
 	if s.key != nil { // which may have been sent raw
 		subjects[s.key.Hash] = s
@@ -82,7 +86,7 @@ func listKeys(s *subject) (rows []keyRow) {
 func (row *keyRow) judge(v verdict) {
 	if v.Blocked == nil {
 		row.DeniedBy = slices.Concat(v.DeniedBy, v.SomeDeniedBy)
-		row.Admitted = len(row.DeniedBy) == 0 && len(v.Admitting) > 0
+		row.Admitted = len(row.DeniedBy) == 0 && len(v.Admitting) > 0 && !v.HasUnseen
 	}
 }
 

@@ -60,6 +60,10 @@ func (la *limitActions) act(name string, action func(context.Context, *request, 
 		if attribute := lacks(p, s.matched); attribute != "" {
 			return invalid("%s: is missing, and policy %s counts by it; add it to the look-up", attribute, p.ID)
 		}
+		if s.form.Unseen && slices.Contains(p.Key, directory.KeyAttribute) {
+			return errUnseenKey
+		}
+
 		problem := action(ctx, r, target{p, keyValues(p, s.matched)})
 		return la.customerPage.conclude(ctx, w, r, name, problem, func(v *customerView) {
 			for _, k := range v.Cards {

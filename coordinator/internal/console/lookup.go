@@ -161,6 +161,9 @@ func (pg *lookupPage) submittedAttributes(ctx context.Context, form url.Values) 
 		return nil, "", err
 	}
 	for name, value := range typed {
+		if name == directory.KeyAttribute && quota.IsDigest(value) {
+			value = cmp.Or(pg.endedKey(ctx, value), value)
+		}
 		if attributes[name] = value; naming.IsIdentifier(value) {
 			delete(attributes, name)
 			pasted = append(pasted, name+"="+value)
@@ -260,4 +263,20 @@ func (pg *lookupPage) revealEndedKey(ctx context.Context, attributes map[string]
 		return err
 	})
 	return revealed
+}
+
+// endedKey returns what gateways send for the revoked or expired API key that a text is or stands for, or else "".
+func (pg *lookupPage) endedKey(ctx context.Context, text string) (hashed string) {
+	if text == "" {
+		return ""
+	}
+
+	pg.database.try(ctx, func(ctx context.Context) error {
+		key, err := pg.customerPage.customerAPI.Store.EndedKey(ctx, text)
+		if key != nil {
+			hashed = key.Hash.Hex()
+		}
+		return err
+	})
+	return hashed
 }

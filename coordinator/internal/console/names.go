@@ -43,11 +43,13 @@ type linker struct {
 }
 
 // linkKey names the customer who has these key values in a policy.
-func (l *linker) linkKey(policies *catalogue, policy string, key []string) (*customerLink, error) {
+func (l *linker) linkKey(ctx context.Context, policies *catalogue, policy string, key []string) (*customerLink, error) {
 	p := policies.Policy(policy)
-	if p == nil || len(p.Key) != len(key) { // it is no longer known which values are secret
-		return &customerLink{Key: "(key of an earlier policy)"}, nil
+	if p == nil || len(p.Key) != len(key) {
+		former := policies.keys.Meaning(ctx, policy, len(key))
+		return newCustomerLink(&quota.Policy{Key: former.Attributes}, former.Show(key), ""), nil
 	}
+
 	attributes := editing.KeyAttributes(p, key)
 	ref, err := l.sealer.referenceFor(policies, attributes, p.ID)
 	return newCustomerLink(p, policies.Customer(p, attributes), ref.Link("customer")), err
@@ -56,10 +58,10 @@ func (l *linker) linkKey(policies *catalogue, policy string, key []string) (*cus
 func hashed(customer []string) bool { return slices.ContainsFunc(customer, quota.IsDigest) }
 
 // linkAccount is linkKey for the values of a usage record, whose secrets are already hashed.
-func (l *linker) linkAccount(policies *catalogue, policy, meter string, customer []string) (*customerLink, error) {
+func (l *linker) linkAccount(ctx context.Context, policies *catalogue, policy, meter string, customer []string) (*customerLink, error) {
 	p := policies.Policy(policy)
 	if !hashed(customer) && p != nil {
-		return l.linkKey(policies, policy, customer)
+		return l.linkKey(ctx, policies, policy, customer)
 	}
 	return newCustomerLink(p, customer, link("usage")+"?"+url.Values{"meter": {meter}, "customer": customer}.Encode()), nil
 }

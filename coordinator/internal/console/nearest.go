@@ -56,7 +56,7 @@ func (n *nearestReader) read(ctx context.Context, policies *catalogue, meter str
 	v := &nearestView{Missing: ranked.missing}
 	var links []*customerLink
 	for _, e := range ranked.entries {
-		who, err := n.linker.linkAccount(policies, e.GetPolicy(), e.GetMeter(), e.GetCustomer())
+		who, err := n.linker.linkAccount(ctx, policies, e.GetPolicy(), e.GetMeter(), e.GetCustomer())
 		if err != nil {
 			return nil, err
 		}

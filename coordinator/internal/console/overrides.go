@@ -11,7 +11,6 @@ import (
 
 	"github.com/weirhq/weir/coordinator/internal/handlers"
 	editing "github.com/weirhq/weir/coordinator/internal/policies"
-	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/paging"
 	"github.com/weirhq/weir/internal/base/spreadsheet"
 	"github.com/weirhq/weir/internal/credentials"
@@ -93,7 +92,7 @@ func (rd *overrideReader) read(ctx context.Context, policies *catalogue, v *over
 		}
 		list, more, err := rd.policyAPI.SearchOverrides(ctx, q)
 		for _, o := range list {
-			who, err := rd.linker.linkKey(policies, o.Policy, o.Key)
+			who, err := rd.linker.linkKey(ctx, policies, o.Policy, o.Key)
 			if err != nil {
 				return err
 			}
@@ -170,7 +169,7 @@ func (pg *overridesPage) download(ctx context.Context, w http.ResponseWriter, r 
 			}
 			for _, o := range list {
 				for layer := &o; layer != nil; layer = layer.Standing {
-					_ = table.Write(overrideCells(o.Policy, shownKey(policies, &o), layer))
+					_ = table.Write(overrideCells(o.Policy, shownKey(ctx, policies, &o), layer))
 				}
 				q.After = o
 			}
@@ -179,16 +178,12 @@ func (pg *overridesPage) download(ctx context.Context, w http.ResponseWriter, r 
 	})
 }
 
-// shownKey hides an override's secret values, or all of them if its policy no longer says which they are.
-func shownKey(policies *catalogue, o *quota.Override) []string {
+// shownKey hides an override's secret values.
+func shownKey(ctx context.Context, policies *catalogue, o *quota.Override) []string {
 	if p := policies.Policy(o.Policy); p != nil && len(p.Key) == len(o.Key) {
 		return policies.Customer(p, editing.KeyAttributes(p, o.Key))
 	}
-	digests := make([]string, len(o.Key))
-	for i, value := range o.Key {
-		digests[i] = keyhash.OfStored(value).String()
-	}
-	return digests
+	return policies.keys.Meaning(ctx, o.Policy, len(o.Key)).Show(o.Key)
 }
 
 func overrideCells(policy string, key []string, o *quota.Override) []string {

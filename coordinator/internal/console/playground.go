@@ -29,6 +29,8 @@ type PlaygroundState struct {
 	Regions []PlaygroundRegion
 	// Policy is the id of the policy that most of the traffic meets.
 	Policy string
+	// Requests describes the attributes of each kind of simulated request.
+	Requests []string
 	// Burst is nil before the first.
 	Burst *Burst
 }
@@ -44,7 +46,11 @@ type Burst struct {
 	Sent, Admitted, Failed int64
 	// Fallbacks counts the admitted checks that were decided without Redis.
 	Fallbacks int64
-	Took      time.Duration
+	// Overdrafts counts those that a region admitted because it could not borrow in time.
+	Overdrafts int64
+	// Stopped names the regions that had no node or no Redis.
+	Stopped []string
+	Took    time.Duration
 	// DeniedBy counts the denied checks by policy id.
 	DeniedBy map[string]int64
 }

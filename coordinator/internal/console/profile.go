@@ -49,10 +49,10 @@ func (pg *customerPage) readProfile(ctx context.Context, policies *catalogue, s 
 		}
 	}
 
-	p.Inputs = url.Values{"for": {"1h"}}
+	p.Inputs = url.Values{}
 	p.ByKey = s.byKey && s.key != nil
 	if p.ByKey { // as after a leak
-		p.Inputs = url.Values{"key": {s.key.Hash.String()}, "for": {"ever"}}
+		p.Inputs.Set("key", s.key.Hash.String())
 	}
 	if !policies.secrets.Has(planAttribute) {
 		p.Inputs.Set("plan", s.customer.Attributes[planAttribute])

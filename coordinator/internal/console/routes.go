@@ -38,7 +38,9 @@ func newWiring(c Config) (*wiring, error) {
 	w.layout = &layout{database: w.database, cluster: w.cluster, templates: templates, dev: c.Playground != nil}
 	w.sealer = &sealer{guard: c.Guard}
 	w.linker = &linker{database: w.database, sealer: w.sealer, customerStore: c.Customers.Store}
-	w.subjectFinder = &subjectFinder{database: w.database, sealer: w.sealer, names: c.Policies.Names, customerStore: c.Customers.Store}
+	w.subjectFinder = &subjectFinder{
+		database: w.database, cluster: w.cluster, sealer: w.sealer, ledger: c.Usage.Ledger, names: c.Policies.Names, customerStore: c.Customers.Store,
+	}
 	w.denialReader = &denialReader{database: w.database, cluster: w.cluster, linker: w.linker, history: c.Denials.History}
 	w.trafficReader = &trafficReader{database: w.database, monitor: w.monitor, history: c.Traffic}
 	w.nearest = &nearestReader{database: w.database, linker: w.linker, usageAPI: c.Usage}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/coordinator/internal/customers"
+	"github.com/weirhq/weir/coordinator/internal/usage"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/lookup"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -26,6 +27,7 @@ type subject struct {
 	key *customers.NamedKey
 	// byKey says that the reference names an API key and no customer.
 	byKey bool
+	form  keyForm
 }
 
 // sentHash returns the API key hash of the key in sent, which may be raw, or sealed as in an override.
@@ -53,7 +55,9 @@ func (s *subject) namesCustomer() bool {
 // subjectFinder finds whom a URL refers to.
 type subjectFinder struct {
 	database      *database
+	cluster       *cluster
 	sealer        *sealer
+	ledger        *usage.Ledger
 	names         *naming.Resolver
 	customerStore *customers.Store
 }
@@ -73,10 +77,13 @@ func (f *subjectFinder) find(ctx context.Context, policies *catalogue, ref refer
 	// Without a key, a limit per key would show the balance of the requests that have none.
 	if s.customer != nil && sent[directory.KeyAttribute] == "" && policies.Uses[directory.KeyAttribute] > 0 {
 		if keys := s.customer.KeysAt(time.Now()); len(keys) == 1 {
-			return f.withKey(policies, s, keys[0].Hash)
+			s, err = f.withKey(policies, s, keys[0].Hash)
 		}
 	}
-	return s, nil
+	if err != nil {
+		return s, err
+	}
+	return s, f.followChecks(ctx, policies, s)
 }
 
 // withKey returns a customer's subject for another of their API keys.

@@ -106,6 +106,7 @@ func (pa *profileActions) editCustomer(ctx context.Context, r *request, e direct
 		return before, err
 	}
 	e.ID = before.ID
-	_, err = pa.appAPI.UpdateCustomer(ctx, &weirv1.UpdateCustomerRequest{Customer: wire.EditMessage(&e), Message: r.PostForm.Get("message")})
+	a, err := pa.appAPI.UpdateCustomer(ctx, &weirv1.UpdateCustomerRequest{Customer: wire.EditMessage(&e), Message: r.PostForm.Get("message")})
+	r.warnings = a.GetWarnings()
 	return before, err
 }

@@ -24,6 +24,12 @@ func (k *card) Needed() int64 {
 // Overage is that of the running period, as of the last usage report.
 func (k *card) Overage() int64 { return k.running().GetOverage() }
 
+// Counted is the running period's usage that counts against the limit, as of the same report.
+func (k *card) Counted() int64 {
+	e := k.running()
+	return max(0, e.GetUsed()-e.GetWaived()-e.GetGranted())
+}
+
 // OverageWithout is what Overage would be after the withdrawal of some units.
 func (k *card) OverageWithout(units int64) int64 {
 	e := k.running()

@@ -249,7 +249,7 @@ func (pg *usageReviewPage) read(ctx context.Context, policies *catalogue, v *rev
 		if row.Planned != nil {
 			policy = row.Planned.Policy
 		}
-		who, err := pg.linker.linkAccount(policies, policy, row.Account.Meter, row.Account.Customer)
+		who, err := pg.linker.linkAccount(ctx, policies, policy, row.Account.Meter, row.Account.Customer)
 		if err != nil {
 			return err
 		}

@@ -17,12 +17,16 @@ type verdict struct {
 	DeniedBy, SomeDeniedBy []string
 	Cards                  []*card
 	Omitted                int
+	KeyForm                keyForm
+	// HasUnseen says that some cards are Unseen.
+	HasUnseen bool
 	// all holds the cards by policy id, with the omitted ones.
 	all map[string]*card
 }
 
-// look asks the regions. The verdict has the cards that match or may match, and the one that the reference adds.
-func (pg *customerPage) look(ctx context.Context, policies *catalogue, s *subject) verdict {
+// possibleCards returns, by policy id, the cards that match or may match, and the one that the reference adds.
+// It also returns the request for their balances.
+func possibleCards(policies *catalogue, s *subject) (map[string]*card, *weirv1.LookUpRequest) {
 	look := &weirv1.LookUpRequest{Attributes: s.sent}
 	cards := map[string]*card{}
 	for _, limit := range policies.index.Resolve(s.matched) {
@@ -35,8 +39,13 @@ func (pg *customerPage) look(ctx context.Context, policies *catalogue, s *subjec
 		look.Policy = p.ID
 	}
 	look.FurtherPolicies = addConditional(cards, policies, s.matched)
+	return cards, look
+}
 
-	v := verdict{outlook: pg.cluster.look(ctx, look), all: cards}
+// look asks the regions about a subject's possible cards.
+func (pg *customerPage) look(ctx context.Context, policies *catalogue, s *subject) verdict {
+	cards, look := possibleCards(policies, s)
+	v := verdict{outlook: pg.cluster.look(ctx, look), KeyForm: s.form, all: cards}
 	for id, d := range v.decisions {
 		// Nodes know the directory during an outage, but may be a moment behind a change of plan.
 		if p := policies.Policy(id); p != nil && cards[id] == nil && s.customer == nil {
@@ -44,6 +53,13 @@ func (pg *customerPage) look(ctx context.Context, policies *catalogue, s *subjec
 		}
 		if cards[id] != nil {
 			cards[id].Decision = d
+		}
+	}
+	for _, k := range cards {
+		if s.form.Unseen && k.CountsByKey() {
+			k.Unseen = true
+			k.Decision = nil
+			v.HasUnseen = true
 		}
 	}
 	joinOverflows(cards)

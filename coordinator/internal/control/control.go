@@ -101,8 +101,12 @@ func New(c Config) *Stores {
 
 	listed := naming.Directory{Reader: directory}
 	// The nodes precede the directory, because they know in which form callers send a key.
-	sources := []naming.Source{OverriddenValues(store), naming.Nodes(func() map[string]string { return members.View().URLs }, members.Client, ""), listed.Recall}
+	nodeURLs := func() map[string]string { return members.View().URLs }
+	sources := []naming.Source{OverriddenValues(store), naming.Nodes(nodeURLs, members.Client, ""), listed.Recall}
 	names := &naming.Resolver{Policies: store.Newest, Customers: listed, Sources: sources}
+	if c.Fleet.View != nil {
+		names.Checked = naming.RecentChecks(nodeURLs, members.Client)
+	}
 	blockEditor := &blocklist.Editor{Store: blocks, Names: names, Customers: directory, Fleet: members, Log: store}
 	identity := installation.New(rows.Installation)
 	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members, Installation: identity}.Newest}

@@ -91,11 +91,7 @@ func (s *Store) withPolicySpelling(ctx context.Context, text string) (string, er
 
 // byKey returns the one customer who has a key in force, given raw or as any hash that Weir shows. Otherwise it returns nothing.
 func (s *Store) byKey(ctx context.Context, text string) ([]directory.Customer, *directory.Key, error) {
-	hashes := slices.Compact([]keyhash.Hash{keyhash.Of(text), keyhash.Of(directory.BareKey(text))})
-	if hash, ok := keyhash.ParseHex(strings.TrimPrefix(text, keyhash.Prefix)); ok {
-		hashes = append(hashes, hash)
-	}
-	for _, hash := range hashes {
+	for _, hash := range hashesIn(text) {
 		if c, key, err := s.Owner(ctx, hash); err == nil {
 			return []directory.Customer{c}, &key, nil
 		} else if !errors.Is(err, quota.ErrNotFound) {
@@ -103,6 +99,27 @@ func (s *Store) byKey(ctx context.Context, text string) ([]directory.Customer, *
 		}
 	}
 	return nil, nil, nil
+}
+
+// hashesIn returns the hashes of the API keys that a text may be, or may stand for.
+func hashesIn(text string) []keyhash.Hash {
+	hashes := slices.Compact([]keyhash.Hash{keyhash.Of(text), keyhash.Of(directory.BareKey(text))})
+	if hash, ok := keyhash.ParseHex(strings.TrimPrefix(text, keyhash.Prefix)); ok {
+		hashes = append(hashes, hash)
+	}
+	return hashes
+}
+
+// EndedKey returns the revoked or expired key that a text is, raw or as any hash that Weir shows, or else nil.
+func (s *Store) EndedKey(ctx context.Context, text string) (*NamedKey, error) {
+	hashes := hashesIn(text)
+	named, err := s.NameKeys(ctx, hashes)
+	for _, hash := range hashes {
+		if key := named[hash]; key.Ended {
+			return &key, err
+		}
+	}
+	return nil, err
 }
 
 // selectVisible is Select without the customers who match only by a part of a secret, which searches could otherwise spell out.

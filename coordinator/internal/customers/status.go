@@ -1,11 +1,13 @@
 package customers
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/coordinator/internal/usage"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/paging"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -201,7 +203,8 @@ func usedUp(index *quota.Index, p *quota.Policy, c *directory.Customer, entries 
 type usageByMeter map[string][]usage.Entry
 
 // currentUsage returns the running periods under a customer's key of a quota, or none if the
-// directory does not determine that key. Quotas with the same key share one query through cache.
+// directory does not determine that key. Of the two forms of an API key, the more used one comes first.
+// Quotas with the same key share one query through cache.
 func (s *Store) currentUsage(ctx context.Context, p *quota.Policy, c *directory.Customer, cache map[string]usageByMeter) (usageByMeter, error) {
 	attributes, ok := keyOf(p, c)
 	if !ok {
@@ -213,13 +216,27 @@ func (s *Store) currentUsage(ctx context.Context, p *quota.Policy, c *directory.
 		return entries, nil
 	}
 
-	page, err := s.ledger.History(ctx, usage.Filter{Customer: values, ActiveAt: now()}, usage.PageRequest{Size: paging.Max})
-	if err != nil {
-		return nil, err
+	names := [][]string{values}
+	if i := slices.Index(p.Key, directory.KeyAttribute); i >= 0 { // checks may send the key unhashed
+		unhashed := slices.Clone(values)
+		unhashed[i] = keyhash.Prefix + attributes[directory.KeyAttribute]
+		names = append(names, unhashed)
 	}
+
 	entries := usageByMeter{}
-	for _, e := range page.Entries {
-		entries[e.Account.Meter] = append(entries[e.Account.Meter], e)
+	for _, name := range names {
+		page, err := s.ledger.History(ctx, usage.Filter{Customer: name, ActiveAt: now()}, usage.PageRequest{Size: paging.Max})
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range page.Entries {
+			entries[e.Account.Meter] = append(entries[e.Account.Meter], e)
+		}
+	}
+	if len(names) > 1 {
+		for _, running := range entries {
+			slices.SortStableFunc(running, func(a, b usage.Entry) int { return cmp.Compare(b.Record.Used(), a.Record.Used()) })
+		}
 	}
 	cache[key] = entries
 	return entries, nil

@@ -102,7 +102,7 @@ func (h History) Search(ctx context.Context, q Query) (r Result, err error) {
 	if h.Retention == 0 {
 		return r, ErrOff
 	}
-	if err := q.validate(); err != nil {
+	if err := q.Validate(); err != nil {
 		return r, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	set, err := h.Policies(ctx)
@@ -130,7 +130,8 @@ func (h History) Search(ctx context.Context, q Query) (r Result, err error) {
 	return r, err
 }
 
-func (q Query) validate() error {
+// Validate says why Search would refuse the query.
+func (q Query) Validate() error {
 	switch {
 	case q.Limit < 0 || q.Limit > MaxLimit:
 		return fmt.Errorf("limit: cannot be %d; use 1 to %d", q.Limit, MaxLimit)

@@ -3,6 +3,7 @@ package handlers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -30,7 +31,7 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 
 	c, err := s.Store.Find(ctx, req.GetId())
 	if err != nil {
-		return nil, err
+		return nil, s.withEndedKey(ctx, err, req.GetId())
 	}
 	shown, err := s.show(ctx, c)
 	if err != nil {
@@ -54,6 +55,18 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 		response.Overrides, err = s.overrides(ctx, &c)
 	}
 	return response, err
+}
+
+// withEndedKey adds to an error whose API key a digest was, if nobody has that key any more.
+func (s Customers) withEndedKey(ctx context.Context, err error, name string) error {
+	if !errors.Is(err, quota.ErrNotFound) || !quota.IsDigest(name) {
+		return err
+	}
+
+	if key, _ := s.Store.EndedKey(ctx, name); key != nil {
+		return fmt.Errorf("%w; customer %.128q had it, until it was revoked or expired", err, key.Customer)
+	}
+	return err
 }
 
 // nameKey returns no customer, so that no caller can take an ended key for a valid one.

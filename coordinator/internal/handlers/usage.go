@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/coordinator/internal/plans"
 	"github.com/weirhq/weir/coordinator/internal/usage"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/breakdown"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -57,6 +58,10 @@ func (u Usage) customer(ctx context.Context, meter, period string, values []stri
 
 // GetUsage returns one customer's periods.
 func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weirv1.GetUsageResponse, err error) {
+	if r.GetBreakdownBy() != "" && !r.GetBreakdown() {
+		return nil, fmt.Errorf("%w: breakdownBy: needs breakdown; set that too", quota.ErrInvalid)
+	}
+
 	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
 	f.Customer, err = u.customer(ctx, f.Meter, f.Period, r.GetCustomer(), r.GetAttributes())
 	if err != nil {
@@ -72,7 +77,7 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 		}
 	}
 	if r.GetBreakdown() && err == nil {
-		err = u.addBreakdowns(ctx, entries, page.Entries, r.GetDaily())
+		err = u.addBreakdowns(ctx, entries, page.Entries, breakdown.Split{Daily: r.GetDaily(), By: r.GetBreakdownBy()})
 	}
 	return &weirv1.GetUsageResponse{Entries: entries, NextPageToken: page.NextToken}, err
 }
@@ -152,12 +157,23 @@ func (w exportWriter) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
+var errHashOfUnhashedKey = fmt.Errorf("%w: apiKey: checks send this key unhashed, so a grant to its hash would not reach them, and nothing was granted. "+
+	"Give apiKey=KEY, as checks send it. If they have moved behind a gateway, send one request through it first", quota.ErrInvalid)
+
 // Grant tops up a customer's quota.
 func (u Usage) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.GrantResponse, error) {
 	attributes := u.reveal(ctx, r.GetAttributes())
 	if err := u.Customers.CheckGrant(ctx, r.GetPolicy(), attributes); err != nil {
 		return nil, err
 	}
+	misses, err := u.Ledger.MissesChecks(ctx, r.GetPolicy(), attributes, u.Names.Checked)
+	if err != nil {
+		return nil, err
+	}
+	if misses {
+		return nil, errHashOfUnhashedKey
+	}
+
 	result, err := u.Ledger.Grant(ctx, usage.GrantRequest{
 		ID: r.GetId(), Policy: r.GetPolicy(), Attributes: attributes, Amount: r.GetAmount(), Author: auth.Author(ctx), Message: r.GetMessage(),
 	})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/base/paging"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -18,30 +17,18 @@ import (
 // overrideKeys converts between the keys of overrides and the form in which they are shown.
 type overrideKeys struct {
 	*Editor
-	set        quota.Set
-	vocabulary wire.Vocabulary
+	set   quota.Set
+	namer *KeyNamer
 }
 
 func (e *Editor) overrideKeys(ctx context.Context) (overrideKeys, error) {
 	set, err := e.Store.Newest(ctx)
-	return overrideKeys{e, set, wire.NewVocabulary(set.Policies)}, err
+	return overrideKeys{e, set, NewKeyNamer(e.Store, set)}, err
 }
 
-// secret reports whether a value of a key is secret. All are when the policy no longer says which.
-func (k overrideKeys) secret(o *quota.Override, i int) bool {
-	p := k.set.Policy(o.Policy)
-	return o.Key[i] != "" && (keyhash.IsSealed(o.Key[i]) || p == nil || len(p.Key) != len(o.Key) || k.vocabulary.Secret(p.Key[i]))
-}
-
-// shown returns a key with digests in place of its secrets.
-func (k overrideKeys) shown(o *quota.Override) []string {
-	key := slices.Clone(o.Key)
-	for i, value := range key {
-		if k.secret(o, i) {
-			key[i] = keyhash.OfStored(value).String()
-		}
-	}
-	return key
+// secret reports whether a value of a key is secret.
+func (k overrideKeys) secret(ctx context.Context, o *quota.Override, i int) bool {
+	return k.namer.Meaning(ctx, o.Policy, len(o.Key)).Hides(o.Key, i)
 }
 
 // stored returns the value of a stored override that has a digest, if there is one.
@@ -65,7 +52,7 @@ func (k overrideKeys) reveal(ctx context.Context, o quota.Override) ([]string, e
 			continue
 		}
 		value, known, err := k.stored(ctx, o.Policy, digest)
-		if err == nil && !known && k.secret(&o, i) {
+		if err == nil && !known && k.secret(ctx, &o, i) {
 			value, err = k.Names.Value(ctx, digest)
 		}
 		if err != nil {
@@ -115,7 +102,7 @@ func (k overrideKeys) find(ctx context.Context, q policystore.OverrideQuery, see
 func (k overrideKeys) cursor(ctx context.Context, after quota.Override, seesSecrets bool) (quota.Override, error) {
 	o := quota.Override{Policy: after.Policy, Key: slices.Clone(after.Key)}
 	for i, given := range after.Key {
-		if !k.secret(&o, i) || seesSecrets && !quota.IsDigest(given) {
+		if !k.secret(ctx, &o, i) || (seesSecrets && !quota.IsDigest(given)) {
 			continue
 		}
 		if !quota.IsDigest(given) {
@@ -151,7 +138,7 @@ func (k overrideKeys) searchForViewer(ctx context.Context, q policystore.Overrid
 		}
 		for _, o := range page {
 			q.After = o
-			if k.showsMatch(&o, &q) {
+			if k.showsMatch(ctx, &o, &q) {
 				list = append(list, o)
 			}
 		}
@@ -164,11 +151,11 @@ func searchesText(q policystore.OverrideQuery) bool {
 	return q.Search != "" && !quota.IsDigest(q.Search)
 }
 
-func (k overrideKeys) showsMatch(o *quota.Override, q *policystore.OverrideQuery) bool {
+func (k overrideKeys) showsMatch(ctx context.Context, o *quota.Override, q *policystore.OverrideQuery) bool {
 	for i, value := range o.Key {
 		hash := keyhash.OfStored(value)
 		whole := hash == keyhash.Of(q.Search) || slices.Contains(q.OrDigests, hash.String())
-		if whole || (!k.secret(o, i) && strings.Contains(strings.ToLower(value), strings.ToLower(q.Search))) {
+		if whole || (!k.secret(ctx, o, i) && strings.Contains(strings.ToLower(value), strings.ToLower(q.Search))) {
 			return true
 		}
 	}

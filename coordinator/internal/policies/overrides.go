@@ -93,7 +93,7 @@ func (e *Editor) ListOverrides(ctx context.Context, q policystore.OverrideQuery,
 	}
 	found, more, err := keys.find(ctx, q, seesSecrets)
 	for _, o := range found {
-		customer := keys.shown(&o)
+		customer := keys.namer.Meaning(ctx, o.Policy, len(o.Key)).Show(o.Key)
 		if !seesSecrets {
 			o = withKey(o, customer)
 		}

@@ -47,6 +47,9 @@ func (k overrideKeys) missWarnings(ctx context.Context, o *quota.Override) []str
 	known := KeyAttributes(p, o.Key)
 	delete(known, block.AddressAttribute) // a key may hold a network, which no request has
 	maps.DeleteFunc(known, func(_, value string) bool { return keyhash.IsSealed(value) })
+	if k.missesChecks(ctx, p, o.Key) {
+		return []string{"checks send this API key unhashed, so an override for its hash has no effect; give apiKey=KEY, as checks send it"}
+	}
 	if k.Names != nil {
 		if completed, _, err := k.Names.Identify(ctx, known); err == nil {
 			known = completed
@@ -56,6 +59,16 @@ func (k overrideKeys) missWarnings(ctx context.Context, o *quota.Override) []str
 		return []string{fmt.Sprintf("policy %s does not match this caller now, so the override has no effect; weir explain shows the policies that do", p.ID)}
 	}
 	return nil
+}
+
+// missesChecks is false if the usage cannot be read.
+func (k overrideKeys) missesChecks(ctx context.Context, p *quota.Policy, key []string) bool {
+	if k.Plans == nil || k.Names == nil {
+		return false
+	}
+
+	misses, _ := k.Plans.Ledger.MissesChecks(ctx, p.ID, KeyAttributes(p, key), k.Names.Checked)
+	return misses
 }
 
 // canMatch reports whether a policy can apply to a request of which only some attributes are known.

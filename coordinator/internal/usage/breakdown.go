@@ -3,12 +3,14 @@ package usage
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/spreadsheet"
 	"github.com/weirhq/weir/internal/model/breakdown"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -32,13 +34,13 @@ func (l *Ledger) ReportBreakdowns(ctx context.Context, sheets []*breakdown.Sheet
 	return l.store.Breakdowns().Add(ctx, sheets)
 }
 
-// BreakDown calls visit with each entry's position, and the rows that add up to its usage.
-func (l *Ledger) BreakDown(ctx context.Context, entries []Entry, daily bool, visit func(i int, rows []breakdown.Row) error) error {
+// BreakDown calls visit with each entry's position, and its breakdown.
+func (l *Ledger) BreakDown(ctx context.Context, entries []Entry, visit func(i int, p breakdown.Period) error) error {
 	set, err := l.policies.Newest(ctx)
 	if err != nil {
 		return err
 	}
-	view := breakdown.View{Daily: daily, Secrets: breakdown.SecretsOf(set.Policies), Patterns: breakdown.PatternsOf(set.Policies)}
+	view := breakdown.View{Secrets: breakdown.SecretsOf(set.Policies), Patterns: breakdown.PatternsOf(set.Policies)}
 
 	i := 0
 	for some := range slices.Chunk(entries, breakdownsAtOnce) {
@@ -52,7 +54,7 @@ func (l *Ledger) BreakDown(ctx context.Context, entries []Entry, daily bool, vis
 		}
 
 		for j := range some {
-			if err := visit(i, view.Rows(sheets[keys[j]], some[j].Record.Used())); err != nil {
+			if err := visit(i, view.Period(sheets[keys[j]], some[j].Record.Used())); err != nil {
 				return err
 			}
 			i++
@@ -102,13 +104,42 @@ func (b breakdownRow) cells() []string {
 type breakdownContent struct {
 	ledger *Ledger
 	daily  bool
-	// columns are the attributes by which the quotas now split the selected meters.
+	// columns are the attributes by which the selected meters are split, and then those of the stored days.
 	columns []string
+	// isSplit says that a quota has a breakdown now.
+	isSplit bool
 }
 
 func (l *Ledger) newBreakdownContent(ctx context.Context, r ExportRequest) (breakdownContent, error) {
-	set, err := l.policies.Newest(ctx)
-	return breakdownContent{ledger: l, daily: r.Daily, columns: breakdown.AttributesIn(set.Policies, r.Meter)}, err
+	c := breakdownContent{ledger: l, daily: r.Daily}
+	oldest := breakdown.FirstDay(time.Now()).Add(-maxDayLead)
+
+	var replaced time.Time
+	err := l.policies.PastQuotas(ctx, func(revision policystore.Revision, quotas []quota.Policy) {
+		isNewest := replaced.IsZero()
+		if !isNewest && replaced.Before(oldest) {
+			return
+		}
+
+		for _, name := range breakdown.AttributesIn(quotas, r.Meter) {
+			c.isSplit = c.isSplit || isNewest
+			if !slices.Contains(c.columns, name) {
+				c.columns = append(c.columns, name)
+			}
+		}
+		replaced = revision.Time
+	})
+	return c, err
+}
+
+// WriteBreakdown writes rows of the entry as the CSV file of an export, with a column for each of some attributes.
+func (e Entry) WriteBreakdown(w io.Writer, rows []breakdown.Row, attributes []string) error {
+	c := breakdownContent{columns: attributes}
+	file := newCSVWriter(w, c.header(), false)
+	if err := c.writeRows(file, e, nameColumn{}, rows); err != nil {
+		return err
+	}
+	return file.close()
 }
 
 func (c breakdownContent) header() []string {
@@ -120,23 +151,27 @@ func (c breakdownContent) header() []string {
 }
 
 func (c breakdownContent) write(ctx context.Context, file rowWriter, entries []Entry, names []nameColumn) error {
-	return c.ledger.BreakDown(ctx, entries, c.daily, func(i int, rows []breakdown.Row) error {
-		s := entries[i].Summary(time.Now())
-		for _, row := range rows {
-			err := file.write(breakdownRow{
-				Meter: s.Meter, Customer: s.Customer, Period: s.Period, Day: row.Day, Unit: s.Unit,
-				Kind: row.Kind, Values: row.Attributes(), Used: row.Used, Final: s.Final, nameColumn: names[i], columns: c.columns,
-			})
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+	return c.ledger.BreakDown(ctx, entries, func(i int, p breakdown.Period) error {
+		return c.writeRows(file, entries[i], names[i], p.Rows(breakdown.Split{Daily: c.daily}))
 	})
 }
 
+func (c breakdownContent) writeRows(file rowWriter, e Entry, name nameColumn, rows []breakdown.Row) error {
+	s := e.Summary(time.Now())
+	for _, row := range rows {
+		err := file.write(breakdownRow{
+			Meter: s.Meter, Customer: s.Customer, Period: s.Period, Day: row.Day, Unit: s.Unit,
+			Kind: row.Kind, Values: row.Attributes(), Used: row.Used, Final: s.Final, nameColumn: name, columns: c.columns,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c breakdownContent) warnings() (reviews, others []string) {
-	if len(c.columns) > 0 {
+	if c.isSplit {
 		return nil, nil
 	}
 	return nil, []string{"no quota of this export has a breakdown, so its new usage is a remainder; add one such as breakdown: [route, apiKey]"}

@@ -109,6 +109,12 @@ func testBreakdownExport(t *testing.T, f *fixture) {
 	require.NoError(t, json.Unmarshal([]byte(file), &objects))
 	assert.Equal(t, map[string]string{"route": "", "model": formula}, objects[0].Values)
 
+	quota.Set{Policies: policies}.Policy("pro").Breakdown = []string{"route"}
+	_, err = f.policies.Apply(t.Context(), policystore.Change{Policies: policies})
+	require.NoError(t, err)
+	file, _ = f.exportBreakdown(usage.ExportRequest{Format: usage.CSV})
+	assert.Regexp(t, `by.route,by.model\n.*,values,9,false,,"'=cmd`, file, "the stored days have the dropped attribute")
+
 	_, err = f.ExportFile(t.Context(), &strings.Builder{}, usage.ExportRequest{Format: usage.CSV, Breakdown: true, Review: true})
 	require.ErrorContains(t, err, "cannot be combined with breakdown")
 	require.ErrorContains(t, f.ReportBreakdowns(t.Context(), []*breakdown.Sheet{sheetOf(u, daysAgo(-5), "", 1)}), "sheets[0].day")

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirhq/weir/internal/model/subject"
 )
@@ -46,56 +45,125 @@ func (r Row) Attributes() map[string]string {
 // AttributesOf returns the names of the attributes in some rows, in the order of their policies.
 func AttributesOf(rows []Row) (names []string) {
 	for _, r := range rows {
-		for _, pair := range r.Values.Pairs() {
-			if name, _, _ := strings.Cut(pair, "="); !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+		names = withNames(names, r.Values)
+	}
+	return names
+}
+
+// withNames appends the attributes of a combination that a list lacks.
+func withNames(names []string, values subject.Subject) []string {
+	for _, pair := range values.Pairs() {
+		if name, _, _ := strings.Cut(pair, "="); !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// View says how sheets become rows.
+// View says what a reader may see of the stored values.
 type View struct {
-	// Daily asks for rows of each day, oldest first.
-	Daily bool
 	// Secrets may have grown since a sheet was stored.
 	Secrets subject.Secrets
 	// Patterns are the routes that are shown as they are stored.
 	Patterns Patterns
 }
 
-// Rows turns the sheets of an account, oldest first, into rows that add up to its usage. It leaves out rows of 0.
-func (v View) Rows(sheets []Sheet, used int64) (rows []Row) {
-	if v.Daily {
-		for i := range sheets {
-			rows = append(rows, v.largest(sheets[i:i+1], sheets[i].Day.Format(time.DateOnly))...)
-		}
-	} else {
-		rows = v.largest(sheets, "")
-	}
-
-	for _, r := range rows {
-		used -= r.Used
-	}
-	rows = append(rows, Row{Kind: Remainder, Used: used})
-	return slices.DeleteFunc(rows, func(r Row) bool { return r.Used == 0 })
+// Period is the breakdown of one account, with the values of a View.
+type Period struct {
+	// sheets are oldest first.
+	sheets []Sheet
+	used   int64
 }
 
-// largest returns a row for each of the Shown largest combinations, and one for the others.
-func (v View) largest(sheets []Sheet, day string) (rows []Row) {
+// Period takes the sheets of an account, oldest first, and its usage.
+func (v View) Period(sheets []Sheet, used int64) Period {
+	shown := map[subject.Subject]subject.Subject{}
+	p := Period{sheets: slices.Clone(sheets), used: used}
+	for i := range p.sheets {
+		sums := slices.Clone(p.sheets[i].Sums)
+		for j, sum := range sums {
+			if _, known := shown[sum.Values]; !known {
+				shown[sum.Values] = v.Secrets.Hide(v.Patterns.hideIDs(sum.Values))
+			}
+			sums[j].Values = shown[sum.Values]
+		}
+		p.sheets[i].Sums = sums
+	}
+	return p
+}
+
+// Days returns each day's sum in a row without a kind, oldest first, and then the remainder.
+func (p Period) Days() (rows []Row) {
+	for i := range p.sheets {
+		rows = append(rows, Row{Day: p.sheets[i].date(), Used: p.sheets[i].total()})
+	}
+	return p.withRemainder(rows)
+}
+
+// Day returns the part of a date, which has no remainder.
+func (p Period) Day(date string) (day Period) {
+	for i := range p.sheets {
+		if p.sheets[i].date() == date {
+			day = Period{sheets: p.sheets[i : i+1], used: p.sheets[i].total()}
+		}
+	}
+	return day
+}
+
+// Attributes returns those of all stored combinations. The newest day's come first, in the order of their policy.
+func (p Period) Attributes() (names []string) {
+	seen := map[subject.Subject]bool{}
+	for _, s := range slices.Backward(p.sheets) {
+		for _, sum := range s.Sums {
+			if sum.Units != 0 && !seen[sum.Values] {
+				seen[sum.Values] = true
+				names = withNames(names, sum.Values)
+			}
+		}
+	}
+	return names
+}
+
+// Split says what a row stands for. The zero value asks for the combinations of the whole period.
+type Split struct {
+	// Daily asks for rows of each day, oldest first.
+	Daily bool
+	// By names an attribute. A row then sums all stored combinations that have one of its values.
+	By string
+}
+
+// Rows returns rows that add up to the period's usage. It leaves out rows of 0.
+func (p Period) Rows(s Split) (rows []Row) {
+	if !s.Daily {
+		return p.withRemainder(largest(p.sheets, s.By, ""))
+	}
+
+	for i := range p.sheets {
+		rows = append(rows, largest(p.sheets[i:i+1], s.By, p.sheets[i].date())...)
+	}
+	return p.withRemainder(rows)
+}
+
+func (p Period) withRemainder(rows []Row) []Row {
+	remainder := Row{Kind: Remainder, Used: p.used}
+	for _, r := range rows {
+		remainder.Used -= r.Used
+	}
+	return slices.DeleteFunc(append(rows, remainder), func(r Row) bool { return r.Used == 0 })
+}
+
+// largest returns a row for each of the Shown largest sums, and one for the others.
+func largest(sheets []Sheet, by, day string) (rows []Row) {
 	other := Row{Day: day, Kind: Other}
-	stored := map[subject.Subject]int64{}
+	sums := map[subject.Subject]int64{}
 	for _, s := range sheets {
 		other.Used += s.Other
 		for _, sum := range s.Sums {
-			stored[sum.Values] += sum.Units
+			sums[sum.Values] += sum.Units
 		}
 	}
-
-	sums := map[subject.Subject]int64{}
-	for values, units := range stored {
-		sums[v.Secrets.Hide(v.Patterns.hideIDs(values))] += units
+	if by != "" {
+		sums = sumsBy(sums, by)
 	}
 
 	largestFirst := func(a, b subject.Subject) int { return cmp.Or(cmp.Compare(sums[b], sums[a]), cmp.Compare(a, b)) }
@@ -107,4 +175,20 @@ func (v View) largest(sheets []Sheet, day string) (rows []Row) {
 		}
 	}
 	return append(rows, other)
+}
+
+// sumsBy gives the empty value to the combinations that lack the attribute.
+func sumsBy(combinations map[subject.Subject]int64, attribute string) map[subject.Subject]int64 {
+	prefix := attribute + "="
+	sums := map[subject.Subject]int64{}
+	for values, units := range combinations {
+		value := prefix
+		for _, pair := range values.Pairs() {
+			if strings.HasPrefix(pair, prefix) {
+				value = pair
+			}
+		}
+		sums[subject.Subject(value)] += units
+	}
+	return sums
 }

@@ -26,7 +26,7 @@ func TestTheHundredLargestHaveRows(t *testing.T) {
 	sheet.Add(&report)
 	assert.Len(t, sheet.Sums, breakdown.Tracked)
 
-	rows := breakdown.View{}.Rows([]breakdown.Sheet{sheet}, 300*301/2-5)
+	rows := breakdown.View{}.Period([]breakdown.Sheet{sheet}, 300*301/2-5).Rows(breakdown.Split{})
 	require.Len(t, rows, 102)
 	assert.Equal(t, breakdown.Row{Kind: breakdown.Values, Values: "model=300", Used: 300}, rows[0])
 	assert.Equal(t, []breakdown.Row{
@@ -43,7 +43,7 @@ func TestASteadyCombinationDisplacesEarlierOnes(t *testing.T) {
 		sheet.Add(&breakdown.Sheet{Sums: []breakdown.Sum{sum("steady", 10), sum(fmt.Sprint("invented", i), 1)}})
 	}
 
-	first := breakdown.View{}.Rows([]breakdown.Sheet{sheet}, 21_000)[0]
+	first := breakdown.View{}.Period([]breakdown.Sheet{sheet}, 21_000).Rows(breakdown.Split{})[0]
 	assert.EqualValues(t, "model=steady", first.Values)
 	assert.InDelta(t, 10_000, first.Used, 21_000/breakdown.Shown)
 }
@@ -58,13 +58,12 @@ func TestDaysAddUpAndHideWhatHasBecomeSecret(t *testing.T) {
 	hidden := sum(digest, 0).Values
 	view := breakdown.View{Secrets: subject.Secrets{"model": true}}
 
-	assert.Equal(t, []breakdown.Row{{Kind: breakdown.Values, Values: hidden, Used: 4}, {Kind: breakdown.Other, Used: 2}}, view.Rows(sheets, 6))
+	assert.Equal(t, []breakdown.Row{{Kind: breakdown.Values, Values: hidden, Used: 4}, {Kind: breakdown.Other, Used: 2}}, view.Period(sheets, 6).Rows(breakdown.Split{}))
 
-	view.Daily = true
 	assert.Equal(t, []breakdown.Row{
 		{Day: "2027-01-04", Kind: breakdown.Values, Values: hidden, Used: 7},
 		{Day: "2027-01-04", Kind: breakdown.Other, Used: 2},
 		{Day: "2027-01-05", Kind: breakdown.Values, Values: hidden, Used: -3},
 		{Kind: breakdown.Remainder, Used: 100},
-	}, view.Rows(sheets, 106))
+	}, view.Period(sheets, 106).Rows(breakdown.Split{Daily: true}))
 }

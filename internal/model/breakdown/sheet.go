@@ -53,6 +53,16 @@ type Sum struct {
 
 func (s Sum) weight() int64 { return max(s.Units, -s.Units) + s.Inherited }
 
+func (s *Sheet) date() string { return s.Day.Format(time.DateOnly) }
+
+func (s *Sheet) total() int64 {
+	total := s.Other
+	for _, sum := range s.Sums {
+		total += sum.Units
+	}
+	return total
+}
+
 // Add adds the sums of a report for the same account and day.
 func (s *Sheet) Add(reported *Sheet) {
 	positions := make(map[subject.Subject]int, len(s.Sums))

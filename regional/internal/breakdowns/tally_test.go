@@ -69,7 +69,7 @@ func TestInventedValuesDoNotGrowMemory(t *testing.T) {
 	}
 	assert.Less(t, heapBytes()-before, int64(256<<10))
 
-	rows := breakdown.View{}.Rows(flush(t, tally), requests+1500)
+	rows := breakdown.View{}.Period(flush(t, tally), requests+1500).Rows(breakdown.Split{})
 	assert.Equal(t, breakdown.Row{Kind: breakdown.Values, Values: "route=GET /orders/{id}\x00model=small", Used: 1500}, rows[0])
 	assert.Equal(t, breakdown.Row{Kind: breakdown.Other, Used: requests - 99}, rows[len(rows)-1], "there is no remainder")
 }
@@ -96,7 +96,7 @@ func TestInventedSubjectsStayWithinTheBudgetWithoutACoordinator(t *testing.T) {
 	for _, m := range families[0].GetMetric() {
 		overflows[m.GetLabel()[0].GetValue()] = int64(m.GetCounter().GetValue())
 	}
-	rows := breakdown.View{}.Rows(flush(t, tally), requests)
+	rows := breakdown.View{}.Period(flush(t, tally), requests).Rows(breakdown.Split{})
 	assert.Equal(t, breakdown.Row{Kind: breakdown.Remainder, Used: overflows["remainder"]}, rows[len(rows)-1], "a failed report loses nothing")
 	assert.Positive(t, overflows["other"])
 

@@ -9,11 +9,31 @@ const controls = (element) => [...element.querySelectorAll("a, button, summary")
 // A row must not move while the user is about to open it, and a form must keep what they have typed.
 const inUse = ":active, [aria-busy], td a:hover, td a:focus-visible, details[open], [data-edited], :is(input, select, textarea):focus";
 
+/** Adds and removes those children of a list that have an id. The others stay where they are. */
+function updateList(list, fresh) {
+  const byIds = (parent) => new Map([...parent.children].filter((child) => child.id).map((child) => [child.id, child]));
+  const shown = byIds(list);
+  const wanted = byIds(fresh);
+  shown.forEach((child, id) => wanted.has(id) || child.remove());
+
+  let previous;
+  for (const [id, child] of wanted) {
+    const next = shown.get(id) ?? child.cloneNode(true);
+    if (!next.isConnected) list.insertBefore(next, previous ? previous.nextSibling : list.firstChild);
+    previous = next;
+  }
+}
+
 /** Copies the live parts of a fresh page, keeping the user's focus and selection. */
 function update(page) {
   // The id that guards the forms differs in each answer, and is no reason to replace them.
   const once = document.querySelector("[name=once]");
   if (once) page.querySelectorAll("[name=once]").forEach((field) => { field.value = once.value; });
+
+  for (const list of document.querySelectorAll("[data-live-list]")) {
+    const fresh = page.getElementById(list.id);
+    if (fresh) updateList(list, fresh);
+  }
 
   // Inner parts come first, so that they do not make an outer one differ.
   for (const part of [...document.querySelectorAll("[data-live]")].reverse()) {
