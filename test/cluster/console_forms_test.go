@@ -158,6 +158,8 @@ func (b *browser) burstWithoutARegion() {
 	b.click("#requests summary")
 	assert.Contains(b.t, b.text("#requests"), "plan=pro, customer")
 	b.inspect("overview-overdrafts")
+	b.open("policies/edit")
+	assert.Regexp(b.t, `(?s)match: \{ plan: pro \}.*key: \[customer\]`, b.text("#yaml"), "the template matches that traffic")
 
 	b.open("")
 	b.click("[value='start-node eu-west']")
