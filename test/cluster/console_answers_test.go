@@ -149,8 +149,8 @@ func (d *billingDesk) topUpAnUnhashedKey(t *testing.T) {
 	for key, open := range map[string]func() string{
 		"solo-key":  func() string { return d.manager.get("customer?a.customer=solo") },
 		"other-key": func() string { return d.manager.get("customer?a.customer=pair") },
-		"ak_1": func() string {
-			return d.manager.post(http.StatusOK, "customer", url.Values{"key": {"ak_1"}, "a.plan": {"keyed"}})
+		"strange-key": func() string {
+			return d.manager.post(http.StatusOK, "customer", url.Values{"key": {"strange-key"}, "a.plan": {"keyed"}})
 		},
 	} {
 		d.subscribe(t, "solo", "keyed", "by-key", "solo-key")
@@ -159,8 +159,11 @@ func (d *billingDesk) topUpAnUnhashedKey(t *testing.T) {
 		request := map[string]string{"apiKey": key, "plan": "keyed"}
 		require.True(t, d.admits(t, 0, request, 5))
 
-		page := open()
-		assert.Contains(t, page, "Limited by by-key", key)
+		var page string
+		await(t, func(c *assert.CollectT) {
+			page = open()
+			assert.Contains(c, page, "Limited by by-key", key)
+		})
 		assert.NotContains(t, page, key)
 		assert.NotContains(t, page, "Some checks send", key)
 		_, address := formOn(t, page, "grant")
