@@ -100,8 +100,8 @@ func New(c Config) *Stores {
 	store.UseNames(directory.Named)
 
 	listed := naming.Directory{Reader: directory}
-	// The nodes precede the directory, because they know in which form callers send a key.
 	nodeURLs := func() map[string]string { return members.View().URLs }
+	// The nodes precede the directory, because they know in which form callers send a key.
 	sources := []naming.Source{OverriddenValues(store), naming.Nodes(nodeURLs, members.Client, ""), listed.Recall}
 	names := &naming.Resolver{Policies: store.Newest, Customers: listed, Sources: sources}
 	if c.Fleet.View != nil {

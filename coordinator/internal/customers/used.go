@@ -55,8 +55,8 @@ type Account struct {
 	Ended bool
 }
 
-// Accounts returns those that have entries under an id, under the keys that it has or had, and under further keys,
-// by meter. The id may be empty, or unknown to the directory. The meters may be gone from the policies.
+// Accounts returns the accounts of a customer's id, of their present and former keys, and of the given keys,
+// sorted by meter. The id may be empty, or unknown to the directory. The meters may be gone from the policies.
 func (s *Store) Accounts(ctx context.Context, id string, keys ...keyhash.Hash) (accounts []Account, err error) {
 	rules, err := s.rules(ctx)
 	if err != nil {

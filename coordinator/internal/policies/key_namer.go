@@ -39,7 +39,7 @@ func NewKeyNamer(store *policystore.Store, newest quota.Set) *KeyNamer {
 	return &KeyNamer{store: store, set: newest, secrets: subject.SecretsOf(newest.Policies), former: map[keyShape]KeyMeaning{}}
 }
 
-// Meaning returns that of a policy's keys of some length. It is the zero value while the store fails.
+// Meaning describes a policy's keys of some length. It returns the zero value while the store fails.
 func (n *KeyNamer) Meaning(ctx context.Context, policy string, length int) KeyMeaning {
 	if p := n.set.Policy(policy); p != nil && len(p.Key) == length {
 		return n.meaningOf(p, nil)

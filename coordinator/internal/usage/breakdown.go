@@ -104,7 +104,7 @@ func (b breakdownRow) cells() []string {
 type breakdownContent struct {
 	ledger *Ledger
 	daily  bool
-	// columns are the attributes by which the selected meters are split, and then those of the stored days.
+	// columns are the attributes that split the selected meters now, and then those that did while days are kept.
 	columns []string
 	// isSplit says that a quota has a breakdown now.
 	isSplit bool
@@ -132,7 +132,7 @@ func (l *Ledger) newBreakdownContent(ctx context.Context, r ExportRequest) (brea
 	return c, err
 }
 
-// WriteBreakdown writes rows of the entry as the CSV file of an export, with a column for each of some attributes.
+// WriteBreakdown writes rows of the entry as the CSV file of an export, with a column for each given attribute.
 func (e Entry) WriteBreakdown(w io.Writer, rows []breakdown.Row, attributes []string) error {
 	c := breakdownContent{columns: attributes}
 	file := newCSVWriter(w, c.header(), false)
